@@ -58,7 +58,11 @@ impl Cluster {
             for &(node, peer) in open.borrow().iter() {
                 let open = Rc::clone(&open);
                 it.call_library(node, async move |it| {
-                    it.internal().ping(peer).await.map(|()| open.borrow_mut().remove(&(node, peer)))
+                    it.internal()
+                        .surveys()
+                        .ping(peer)
+                        .await
+                        .map(|()| open.borrow_mut().remove(&(node, peer)))
                 });
             }
             open.borrow().is_empty()

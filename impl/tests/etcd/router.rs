@@ -88,7 +88,7 @@ async fn serves_through_node_two(learners: &[NodeId]) {
     assert!(ended.canceled && ended.events.is_empty(), "{ended:?}");
     root.grant(7, 600).await.unwrap();
     assert_eq!(root.renew(7).await.unwrap(), 600);
-    assert!(nodes.node(THREE).handle().internal().ping(ONE).await.is_err());
+    assert!(nodes.node(THREE).handle().internal().surveys().ping(ONE).await.is_err());
     nodes.shutdown().await;
 }
 
@@ -139,7 +139,7 @@ async fn watch_while_losing_detour(
     let lose_detour = until("the detour to end", || async {
         // A member that lets a request time out no longer serves as the detour.
         let _ = hasty.barrier().await;
-        (!nodes.node(THREE).handle().internal().has_detour(group(1))).then_some(())
+        (!nodes.node(THREE).handle().internal().router().has_detour(group(1))).then_some(())
     });
     tokio::join!(client.create_watch(WATCHED), valve.while_holding(lose_detour)).0
 }

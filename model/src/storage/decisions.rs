@@ -72,7 +72,7 @@ pub enum Applies {
 impl Decisions {
     /// As production decides (`impl/crates/store/src/rounds.rs`, `impl/crates/store/src/progress.rs`,
     /// `impl/crates/store/src/open.rs`, `impl/crates/applier/src/host/mod.rs`,
-    /// `impl/crates/node/src/lifecycle.rs`, `impl/crates/node/src/inputs.rs`).
+    /// `impl/crates/node/src/lifecycle.rs`, `impl/crates/node/src/event_loop/inputs.rs`).
     pub const PRODUCTION: Self = Self {
         accept: |outbox, effects, out| outbox.accept(effects, out),
         durable: |outbox, ticket, out| outbox.durable(ticket, out),

@@ -204,7 +204,7 @@ async fn compacted_tenants(
     if retentions.is_empty() {
         return Some(Vec::new());
     }
-    let replicas = groups.handle.internal().summaries(None).await.ok()?;
+    let replicas = groups.handle.internal().surveys().summaries(None).await.ok()?;
     let with_retention = |replica: Summary| {
         let group = GroupId::new(replica.id)?;
         Some((group, replica, *retentions.get(&group)?))

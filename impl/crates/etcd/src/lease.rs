@@ -193,7 +193,7 @@ impl Leases {
         // The fallback must reach the client before its deadline.
         let timeout = QUORUM_WAIT.min(asked.left() / 2);
         let outcome =
-            self.groups.handle.internal().query_remote_leader(group, get, timeout).await?;
+            self.groups.handle.internal().router().query_remote_leader(group, get, timeout).await?;
         let (_, lease) = self.groups.answered(asked, group, outcome).and_then(leased).ok()?;
         Some(lease.remaining)
     }

@@ -202,7 +202,7 @@ impl Maintenance {
 
     /// The size of the keys, values and history of all groups on this node.
     async fn stored_bytes(&self) -> Option<u64> {
-        let summaries = self.groups.handle.internal().summaries(None).await.ok()?;
+        let summaries = self.groups.handle.internal().surveys().summaries(None).await.ok()?;
         Some(summaries.iter().filter_map(|it| it.size).map(|size| size.bytes).sum())
     }
 

@@ -41,7 +41,7 @@ impl Etcd {
     /// For a node with these options. Its background tasks end when no call or clone is left.
     pub fn new(handle: Handle, options: &NodeOptions) -> Self {
         let (default_group, config) = (options.default_group(), &options.etcd);
-        handle.internal().reserve_groups(default_group);
+        handle.internal().cluster().reserve_groups(default_group);
         default_group.inspect(|it| handle.internal().set_default_group(*it));
         let (groups, settings) = (&Arc::new(Groups::new(handle, options)), Settings::new(config));
         let quotas = groups.handle.internal().quotas();

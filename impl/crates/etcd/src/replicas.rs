@@ -77,7 +77,7 @@ impl<'a> Replicas<'a> {
         if self.handle.internal().has_left() {
             return Err(self.trouble(group, Trouble::Removed));
         }
-        let report = self.handle.internal().remote_member(group).await;
+        let report = self.handle.internal().router().remote_member(group).await;
         let report = report.ok_or_else(|| self.redact(error::nowhere(group)))?;
         Ok(Standing::elsewhere(group, report.summary))
     }

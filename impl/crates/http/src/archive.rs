@@ -39,14 +39,14 @@ pub(super) async fn status(
     query: Result<Query<StatusQuery>, QueryRejection>,
 ) -> Answer<Status> {
     let (group, node) = (query.map_err(|it| bad(it.body_text()))?.group, handle.internal());
-    node.refresh_catalog().await;
+    node.cluster().refresh_catalog().await;
     if node.shared_settings().backup.is_none_or(|it| it.to.is_empty()) {
         return Err(ApiError::new(ErrorCode::NotFound, "scheduled backups are off")
             .with_hint("turn them on with `roadstead cluster set --backup-to LOCATION`"));
     }
     let absent =
         || ApiError::new(ErrorCode::Unavailable, "no node writes the archive yet; try again");
-    node.archive(group).await.map(Json).ok_or_else(absent)
+    node.backups().archive(group).await.map(Json).ok_or_else(absent)
 }
 
 /// Writes keys of a tenant that stays open. The body is an encoded transaction, or grant of a lease.

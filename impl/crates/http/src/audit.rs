@@ -104,8 +104,8 @@ impl AuditLog {
             || format!("more {} were omitted from the audit log; see the nodes' logs", window.kind);
         match state.1.cmp(&window.entries_max) {
             _ if !self.handle.has_catalog() => {}
-            Ordering::Less => self.handle.internal().audit(caller, change),
-            Ordering::Equal => self.handle.internal().audit(caller, &omitted()),
+            Ordering::Less => self.handle.internal().cluster().audit(caller, change),
+            Ordering::Equal => self.handle.internal().cluster().audit(caller, &omitted()),
             Ordering::Greater => {}
         }
     }

@@ -54,7 +54,7 @@ pub(super) async fn save(
 ) -> Result<impl IntoResponse, ApiError> {
     let (consistency, group) = (consistency(&uri)?, group_id(&id)?);
     handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
-    download(handle.internal().save(group, consistency).await.map_err(error)?)
+    download(handle.internal().backups().save(group, consistency).await.map_err(error)?)
 }
 
 /// Sends the backup of a `kv` group to a client whom that group treats as root.
@@ -93,7 +93,8 @@ pub(super) async fn export(
         Ok(Err(why)) => return Err(ApiError::new(ErrorCode::Forbidden, why.to_string())),
         _ => return Err(not_kv()),
     }
-    let saving = handle.internal().save_anywhere(group, consistency).await.map_err(error)?;
+    let saving =
+        handle.internal().backups().save_anywhere(group, consistency).await.map_err(error)?;
     // Another service's response may happen to look like consent.
     if saving.export.header.service != roadstead_services::DEFAULT {
         return Err(not_kv());
@@ -114,7 +115,7 @@ fn download(saving: Saving) -> Result<impl IntoResponse, ApiError> {
 
 /// `null` if the node has no copy of a catalog.
 pub(super) async fn catalog(State(handle): State<Handle>) -> Answer<Option<CatalogCopy>> {
-    Ok(Json(handle.internal().catalog_copy().await))
+    Ok(Json(handle.internal().cluster().catalog_copy().await))
 }
 
 pub(super) fn error(fault: Fault) -> ApiError {

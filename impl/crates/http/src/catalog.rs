@@ -125,8 +125,10 @@ pub(super) async fn record_deletion(handle: Handle, caller: Caller, id: GroupId,
         return;
     }
     let Some(status) = handle.status().await else { return };
-    let peers =
-        status.peers.iter().map(|it| handle.internal().member_report(Some(NodeId(it.id)), id));
+    let peers = status
+        .peers
+        .iter()
+        .map(|it| handle.internal().surveys().member_report(Some(NodeId(it.id)), id));
     if join_all(peers).await.iter().all(|it| matches!(it, Ok(None))) {
         let _ = handle
             .change_cluster(&caller, Request::RemoveIncarnation { id, incarnation: was })

@@ -72,7 +72,7 @@ pub(super) async fn join(
     if request.step != Step::Describe {
         nodes.check_unused(node, &request.address)?;
         if !admission.is_known {
-            handle.internal().require_catalog().await?;
+            handle.internal().cluster().require_catalog().await?;
         }
         nodes.check_reachable(&request).await?;
     }

@@ -204,9 +204,9 @@ async fn add_group(
         rights.entrust.map_err(Refusal::Access)?;
     }
     let creation = creation.map_err(|it| ApiError::new(ErrorCode::BadRequest, it.body_text()))?;
-    handle.internal().check_added_group(&options, creation.closed).await?;
+    handle.internal().cluster().check_added_group(&options, creation.closed).await?;
     let incarnation = if creation.closed {
-        handle.internal().add_closed_group(options).await?
+        handle.internal().backups().add_closed_group(options).await?
     } else {
         handle.add_group(options, None).await?
     };
@@ -219,7 +219,7 @@ async fn remove_group(
     Path(id): Path<String>,
 ) -> Answer<GroupChanged> {
     let id = group_id(&id)?;
-    handle.internal().check_removed_group(id).await?;
+    handle.internal().cluster().check_removed_group(id).await?;
     let incarnation = handle.remove_group(id).await?;
     roadstead_rt::spawn(catalog::record_deletion(handle, caller, id, incarnation));
     Ok(Json(changed(id, incarnation)))

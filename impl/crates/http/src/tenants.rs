@@ -218,7 +218,7 @@ async fn read(
     select: impl FnOnce(&Intent) -> Vec<GroupId>,
 ) -> Result<TenantList, ApiError> {
     let (handle, mut list) = (&surveyor.handle, TenantList::default());
-    list.is_stale = handle.has_catalog() && !handle.internal().refresh_catalog().await;
+    list.is_stale = handle.has_catalog() && !handle.internal().cluster().refresh_catalog().await;
     list.domain = hosts.domain().map(|it| it.to_string());
     handle.internal().with_catalog(|catalog| {
         let describe =

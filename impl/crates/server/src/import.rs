@@ -93,7 +93,7 @@ async fn load(plan: &Arc<Plan>, target: &Restoring) -> Result<(), Fault> {
         plan.load(targets, &mut progress, RETRY_TIME, || ()).await?;
     }
     // The files stay until this member has applied all pieces.
-    target.handle.internal().save(target.group, Consistency::Linearizable).await.map(drop)
+    target.handle.internal().backups().save(target.group, Consistency::Linearizable).await.map(drop)
 }
 
 async fn leads(target: &Restoring) -> bool {

@@ -54,7 +54,7 @@ async fn run(options: NodeOptions, exit_with_stdin: bool) -> Result<(), Failure>
     let mut launcher = started.map_err(|error| Failure::logged(error.exit_code(), &error))?;
     info!(%node, version = env!("CARGO_PKG_VERSION"), "listening on {}", launcher.local_addr());
     notify(NotifyState::Ready);
-    launcher.handle().internal().keep_catalog();
+    launcher.handle().internal().cluster().keep_catalog();
     let mut stdin_end = end_of_stdin(exit_with_stdin);
     #[cfg(feature = "etcd")]
     let importing = import.run(launcher.handle().clone());

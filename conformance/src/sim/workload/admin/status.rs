@@ -35,7 +35,8 @@ pub(super) async fn overview(node: NodeId) -> Result<Overview, String> {
 
 /// Whether a node has raised this alarm.
 pub(super) async fn has_alarm(node: NodeId, kind: &str) -> Result<(), String> {
-    let alarms = started(node).await.internal().node_report(None).await.unwrap_or_default().alarms;
+    let alarms =
+        started(node).await.internal().surveys().node_report(None).await.unwrap_or_default().alarms;
     ensure(alarms.iter().any(|it| it.kind == kind), alarms)
 }
 

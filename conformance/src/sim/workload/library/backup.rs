@@ -22,7 +22,8 @@ pub(super) struct Backup {
 
 impl Backup {
     pub(super) async fn save(node: NodeId, group: i32, consistency: Consistency) -> Option<Self> {
-        let saving = handle(node)?.internal().save(group_id(group), consistency).await.ok()?;
+        let saving =
+            handle(node)?.internal().backups().save(group_id(group), consistency).await.ok()?;
         // The view must not see what is written meanwhile.
         think(200).await;
         let mut writer = Writer::new(Vec::new()).ok()?;

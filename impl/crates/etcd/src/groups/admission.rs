@@ -82,7 +82,7 @@ impl Admission<'_> {
             return Ok(());
         }
         Box::pin(async {
-            let is_current = self.groups.handle.internal().refresh_catalog().await;
+            let is_current = self.groups.handle.internal().cluster().refresh_catalog().await;
             self.settle(is_current, true).await
         })
         .await

@@ -264,7 +264,8 @@ impl Groups {
             return Err(error::unknown());
         }
         let account = asked.connection.as_ref().map(|it| &it.calls);
-        let outcome = handle.internal().send_charged(target, operation, account, limit).await;
+        let outcome =
+            handle.internal().router().send_charged(target, operation, account, limit).await;
         if let Some(&Rejection::AnswerTooLarge { size }) = outcome.rejection()
             && let Some(connection) = &asked.connection
             && limit.is_some_and(|limit| size > limit as u64)

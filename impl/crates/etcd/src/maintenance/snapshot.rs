@@ -166,8 +166,8 @@ async fn read_group(
     consistency: Consistency,
 ) -> Result<EtcdInput<'static>, Fault> {
     let (saving, second) = match node.group(group).await {
-        Some(_) => node.internal().save_twice(group, consistency).await?,
-        None => (node.internal().save_anywhere(group, consistency).await?, None),
+        Some(_) => node.internal().backups().save_twice(group, consistency).await?,
+        None => (node.internal().backups().save_anywhere(group, consistency).await?, None),
     };
     Ok(match second {
         Some(second) => EtcdInput::Twice(Box::new([saving.export, second])),

@@ -59,7 +59,7 @@ impl Services {
     ) -> Result<Share, Status> {
         let (certificate, client) = certificate.unzip();
         let (etcd, node) = (self.etcd(), &self.etcd().groups);
-        if !node.handle.internal().await_catalog().await {
+        if !node.handle.internal().cluster().await_catalog().await {
             return Err(error::no_catalog());
         }
         let find = || node.find_tenant(&name, certificate);
@@ -67,7 +67,7 @@ impl Services {
         let (groups, policy) = match find().filter(|(groups, _)| is_listed(groups)) {
             Some(found) => found,
             None => {
-                let is_current = node.handle.internal().refresh_catalog().await;
+                let is_current = node.handle.internal().cluster().refresh_catalog().await;
                 let Some(found) = find() else { return Err(node.no_tenant(&name, is_current)) };
                 if let Some(admission) = found.0.admission() {
                     admission.settle(is_current, false).await?;

@@ -47,11 +47,11 @@ pub(super) fn has_moved_here(group: GroupId) -> Status {
 pub(super) async fn while_cut_off(feeder: &Feeder, feed: &Weak<Feed>, checks: &mut Interval) {
     while let Some(group) = feed.upgrade().map(|it| it.group) {
         checks.tick().await;
-        if !feeder.groups.handle.internal().is_cut_off(group) {
+        if !feeder.groups.handle.internal().router().is_cut_off(group) {
             continue;
         }
         let reconnected = async {
-            while feeder.groups.handle.internal().is_cut_off(group) {
+            while feeder.groups.handle.internal().router().is_cut_off(group) {
                 checks.tick().await;
             }
         };
@@ -77,7 +77,7 @@ async fn follow(feeder: &Feeder, feed: &Weak<Feed>) -> Result<(), Status> {
         let (from, prev_kv) = held.next();
         drop(held);
         if let Some(mut stream) =
-            feeder.groups.handle.internal().stream_changes(group, from, prev_kv)
+            feeder.groups.handle.internal().router().stream_changes(group, from, prev_kv)
         {
             while let Some(page) = stream.next().await
                 && let Some(feed) = feed.upgrade()

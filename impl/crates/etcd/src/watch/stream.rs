@@ -260,7 +260,7 @@ impl Stream {
         // Not the feed's revision, which may be behind: a client has seen its own writes. A member
         // that lags answers without them, and it may begin or cease to lag during the read.
         groups.replicas().applies(group)?;
-        let is_current = || !groups.handle.internal().has_detour(group);
+        let is_current = || !groups.handle.internal().router().has_detour(group);
         let (revision, from) =
             retry(&self.asked, || groups.revision(&self.asked, group, is_current())).await?;
         groups.replicas().applies(group)?;

@@ -72,7 +72,8 @@ impl Responses {
             let peer = (id != status.node).then_some(NodeId(id));
             let groups = groups(peer);
             let said = async move {
-                let (node, groups) = (handle.internal().node_report(peer).await?, groups.await?);
+                let (node, groups) =
+                    (handle.internal().surveys().node_report(peer).await?, groups.await?);
                 let diagnostics = handle.internal().diagnostics(peer).await;
                 Ok(Said { at: Instant::now(), node, groups, diagnostics })
             };

@@ -89,12 +89,14 @@ async fn refresh(surveyor: Surveyor, not_before: Option<Instant>) -> Result<Arc<
     }
     let begun = Instant::now();
     let mut responses =
-        Responses::collect(handle, |peer| handle.internal().summaries(peer)).await?;
+        Responses::collect(handle, |peer| handle.internal().surveys().summaries(peer)).await?;
     let (own, nodes) = (responses.own, responses.nodes.iter());
     let up = nodes.filter(|it| it.state == NodeState::Up);
     let peers = Vec::from_iter(up.map(|it| (it.id != own).then_some(NodeId(it.id))));
     let transfers =
-        join_all(peers.into_iter().map(|peer| handle.internal().transfers(peer))).await.concat();
+        join_all(peers.into_iter().map(|peer| handle.internal().surveys().transfers(peer)))
+            .await
+            .concat();
     responses.ask_controller(handle).await;
     collect::keep_earlier_answers(&mut responses.nodes, std::mem::take(&mut earlier));
     let (survey, verdict) = responses.judge(handle, None);
@@ -164,7 +166,7 @@ pub(super) async fn group(
 ) -> Answer<GroupDetail> {
     let (id, reports) = (group_id(&id)?, std::sync::Mutex::new(Vec::new()));
     let mut responses = Responses::collect(&handle, async |peer| {
-        let member = handle.internal().member_report(peer, id).await?;
+        let member = handle.internal().surveys().member_report(peer, id).await?;
         let summaries = member.iter().map(|it| it.summary.clone()).collect();
         if let (Some(member), Ok(mut reports)) = (member, reports.lock()) {
             reports.push((peer, member));
@@ -180,7 +182,8 @@ pub(super) async fn group(
     let record =
         handle.internal().with_catalog(|it| it.intent.groups().get(&id).cloned()).flatten();
     let hosts = verdict.groups.get(&id).into_iter().flat_map(|it| it.hosts.iter());
-    let asked = hosts.map(|it| handle.internal().elections((it.0 != own).then_some(it), id));
+    let asked =
+        hosts.map(|it| handle.internal().surveys().elections((it.0 != own).then_some(it), id));
     let elections = merge::elections(join_all(asked).await.concat());
     let detail = merge::detail(&nodes, &reports, record, &survey, &verdict);
     detail.map(|it| Json(GroupDetail { elections, ..it })).ok_or_else(|| {

@@ -54,7 +54,8 @@ async fn check_caught_up(surveyor: Surveyor, status: NodeStatus) -> Option<Strin
         return why.clone();
     }
     let peers = Vec::from_iter(status.peers.iter().map(|it| NodeId(it.id)));
-    let asked = Vec::from_iter(peers.iter().map(|it| handle.internal().summaries(Some(*it))));
+    let asked =
+        Vec::from_iter(peers.iter().map(|it| handle.internal().surveys().summaries(Some(*it))));
     let mut survey = Survey::default();
     for (peer, summaries) in peers.into_iter().zip(join_all(asked).await) {
         add_summaries(&mut survey, peer, &summaries.unwrap_or_default());
@@ -66,7 +67,7 @@ async fn check_caught_up(surveyor: Surveyor, status: NodeStatus) -> Option<Strin
         add_summaries(
             &mut survey,
             own,
-            &handle.internal().summaries(None).await.unwrap_or_default(),
+            &handle.internal().surveys().summaries(None).await.unwrap_or_default(),
         );
         behind = catch_up.behind(own, (status.uptime_seconds * 1e3) as u64, &survey);
         if behind.is_empty() || !is_first {
@@ -96,11 +97,12 @@ async fn check_can_stop(Surveyor { handle, surveys }: &Surveyor) -> Option<Strin
     if let Some((_, why)) = last.as_ref().filter(|it| it.0 > asked) {
         return why.clone();
     }
-    let own = handle.internal().summaries(None).await.unwrap_or_default().into_iter();
+    let own = handle.internal().surveys().summaries(None).await.unwrap_or_default().into_iter();
     let committed = own.filter_map(|it| Some((GroupId::new(it.id)?, Index(it.commit)))).collect();
     sleep(SETTLE).await;
     let begun = Instant::now();
-    let Ok(responses) = Responses::collect(handle, |peer| handle.internal().summaries(peer)).await
+    let Ok(responses) =
+        Responses::collect(handle, |peer| handle.internal().surveys().summaries(peer)).await
     else {
         return Some(ENDING.to_owned());
     };
@@ -118,8 +120,10 @@ async fn check_can_stop(Surveyor { handle, surveys }: &Surveyor) -> Option<Strin
 /// For a node without replicas: whether it has a peer to forward requests to.
 pub(crate) async fn can_forward(handle: &Handle, status: &NodeStatus) -> Option<String> {
     let group = handle.internal().default_group()?;
-    let peers =
-        status.peers.iter().map(|it| handle.internal().member_report(Some(NodeId(it.id)), group));
+    let peers = status
+        .peers
+        .iter()
+        .map(|it| handle.internal().surveys().member_report(Some(NodeId(it.id)), group));
     let reports = join_all(Vec::from_iter(peers)).await;
     let is_served = reports.iter().flatten().flatten().any(|it| it.summary.leader.is_some());
     (!is_served).then(|| {

@@ -162,7 +162,7 @@ impl EtcdMeter {
         self.peers().retain(|id, _| peers.iter().any(|peer| peer.id == *id));
         let pings = peers.iter().map(|peer| async move {
             let begun = Instant::now();
-            let answer = handle.internal().ping(NodeId(peer.id)).await;
+            let answer = handle.internal().surveys().ping(NodeId(peer.id)).await;
             let mut peers = self.peers();
             let measured = peers.entry(peer.id).or_default();
             match answer {

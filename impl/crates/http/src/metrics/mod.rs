@@ -42,13 +42,16 @@ pub(super) async fn exposition(
     if let Some(meter) = &meter {
         meter.probe(&handle).await;
     }
-    let summaries = handle.internal().summaries(None).await.map_err(|_| ApiError::ending())?;
-    let report = handle.internal().node_report(None).await.map_err(|_| ApiError::ending())?;
+    let summaries =
+        handle.internal().surveys().summaries(None).await.map_err(|_| ApiError::ending())?;
+    let report =
+        handle.internal().surveys().node_report(None).await.map_err(|_| ApiError::ending())?;
     let chosen = groups::choose(summaries.iter().collect(), room.min(summaries.len()));
     let ids = chosen.iter().filter_map(|it| GroupId::new(it.id)).collect();
     let observation = handle.internal().observe_some(ids).await.ok_or_else(ApiError::ending)?;
     let conditions = handle.internal().conditions();
-    let tenants = handle.internal().tenant_facts(None).await.map_err(|_| ApiError::ending())?;
+    let tenants =
+        handle.internal().surveys().tenant_facts(None).await.map_err(|_| ApiError::ending())?;
     let default = match conditions.default_group() {
         Some(group) => handle.group(group).await,
         None => None,
@@ -78,7 +81,7 @@ pub(super) async fn exposition(
     groups::loads(registry, &chosen);
     tenants::usage(registry, &handle, &tenants, tenant_room);
     tenants::verdict(registry, latest.as_deref(), tenant_room);
-    if let Some(age) = handle.internal().backup_age() {
+    if let Some(age) = handle.internal().backups().backup_age() {
         let help =
             "Age of the newest restorable time of the group whose archive is furthest behind";
         one(registry, Kind::Gauge, "backup_age_seconds", help, age.as_secs_f64());

@@ -133,9 +133,9 @@ impl Access {
         let is_stale = claim.depends_on_catalog() && !node.confirm_catalog().await;
         let mut examined = self.examine(claim).await;
         let is_current = match &examined {
-            Err(Refusal::Access(Denial::NoCatalog)) => node.await_catalog().await,
+            Err(Refusal::Access(Denial::NoCatalog)) => node.cluster().await_catalog().await,
             // The group may just have become public.
-            Err(Refusal::Access(Denial::Private)) => node.refresh_catalog().await,
+            Err(Refusal::Access(Denial::Private)) => node.cluster().refresh_catalog().await,
             _ => false,
         };
         if is_current {

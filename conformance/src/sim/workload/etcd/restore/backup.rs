@@ -75,7 +75,7 @@ impl Group<'_> {
         let floor = self.floor(is_stale);
         let consistency = if is_stale { Consistency::Stale } else { Consistency::Linearizable };
         let saving = on_node(any_node(), async move |it| {
-            it.internal().save_anywhere(group, consistency).await
+            it.internal().backups().save_anywhere(group, consistency).await
         });
         let export = saving.await?.ok()?.export;
         if chance(3) {

@@ -109,7 +109,12 @@ impl Restorable for Members<'_> {
         let add = async |node: &NodeId| {
             let options = self.options.clone();
             matches!(
-                on_node(*node, async move |it| it.internal().add_closed_group(options).await).await,
+                on_node(*node, async move |it| it
+                    .internal()
+                    .backups()
+                    .add_closed_group(options)
+                    .await)
+                .await,
                 Some(Ok(_) | Err(GroupError::Registry { reason: RegistryError::Exists(_), .. }))
             )
         };
