@@ -2,11 +2,19 @@
 //! client or an invitation.
 
 use crate::{
-    Joining, Lifecycle, Millis, NotApproved, Response, Shard,
-    pbft::{Replica, epochs::own_key},
+    Shard,
+    io::{Joining, Lifecycle},
+    pbft::{
+        Replica,
+        epochs::{NotApproved, own_key},
+    },
     slot::{Phase, Running},
+    timers::Millis,
 };
-use roadstead_base::api_types::{Approval, Approvals};
+use roadstead_base::{
+    api_types::{Approval, Approvals},
+    response::Response,
+};
 use roadstead_spec::{
     GroupId, Incarnation, Index, Term,
     wire::body::{EpochInvitation, EpochsAnswer},

@@ -1,7 +1,8 @@
 //! Decides when the state database is synced, and compacts the logs behind what is then durable.
 
-use super::{LOOKS_MAX, Lifecycle, Millis, Rejection, Shard, slot::Phase};
+use crate::{Shard, io::Lifecycle, pace::LOOKS_MAX, slot::Phase, timers::Millis};
 use roadstead_applier::{GroupKey, Job};
+use roadstead_base::response::Rejection;
 use roadstead_spec::{EntryId, GroupId};
 use roadstead_store::prefix::Local;
 

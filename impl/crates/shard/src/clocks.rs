@@ -1,10 +1,10 @@
 //! The wall clocks of this node and of its peers, which report theirs with each node heartbeat.
 //! [`roadstead_spec::clock`] derives a group's time from them.
 
-use crate::{Shard, context::Context, timers::Millis};
+use crate::{Shard, timers::Millis};
 use roadstead_spec::{
-    GroupId, NodeId,
-    clock::{self, JumpFilter, Reading, SETTLE_MS},
+    NodeId,
+    clock::{JumpFilter, Reading, SETTLE_MS},
 };
 use std::collections::BTreeMap;
 
@@ -48,25 +48,5 @@ impl Shard {
             );
         }
         clocks.report(self.ctx.options.node, Some(time), now);
-    }
-}
-
-impl Context {
-    /// A node's clock, in milliseconds since 1970.
-    pub(crate) fn clock_of(&self, node: NodeId) -> Option<u64> {
-        let (time, arrived) = self.peers.clocks.reported.get(&node)?;
-        Some(time.saturating_add(self.now.since(*arrived)))
-    }
-
-    /// A group's time, in seconds since 1970. `None` until a quorum has been heard.
-    pub(crate) fn quorum_time(
-        &self,
-        group: GroupId,
-        voters: impl Iterator<Item = NodeId>,
-        is_quorum: impl Fn(&dyn Fn(NodeId) -> bool) -> bool,
-    ) -> Option<u64> {
-        let clocks = voters.filter_map(|node| Some((node, self.clock_of(node)?))).collect();
-        let cannot_report = |node| self.peers.legacy.carries(group, node);
-        Some(clock::quorum_time(&clocks, cannot_report, is_quorum)? / 1_000)
     }
 }

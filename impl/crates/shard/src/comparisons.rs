@@ -12,11 +12,10 @@
 
 mod alarms;
 
-pub(super) use alarms::outvoted;
-
-use super::{
+use crate::{
     Shard,
     context::Context,
+    corruption::{READ_RATE, outvoted},
     raft::rounds::{Participant, Rounds},
     slot::{Phase, Running, Slot},
     timers::Millis,
@@ -30,17 +29,6 @@ use roadstead_spec::{
 };
 use roadstead_store::prefix::Local;
 use std::collections::{BTreeMap, VecDeque};
-
-/// Election timeouts between two passes over a state that changes.
-const PASS_EVERY: u64 = 60;
-/// Bytes per millisecond that a node reads for comparisons, on average: about 2 MB per second, a
-/// hundredth of a core.
-const READ_RATE: u64 = 2 << 10;
-
-/// Milliseconds between two comparisons of a whole state of so many bytes.
-pub(super) fn pause(ctx: &Context, state_bytes: u64) -> u64 {
-    (PASS_EVERY * ctx.election_ms()).max(state_bytes / READ_RATE)
-}
 
 /// The comparisons of a node's groups.
 #[derive(Default)]

@@ -1,35 +1,34 @@
 //! The state that all groups of a shard share during a turn (one iteration of the event loop).
 
-mod leadership;
 mod peers;
 mod quotas;
 mod reports;
 mod requests;
 
-pub(crate) use leadership::Leadership;
 pub(crate) use peers::PeerNodes;
 pub(crate) use quotas::Quotas;
 pub(crate) use reports::Reports;
+pub use reports::{Counters, Latencies};
 pub(crate) use requests::Requests;
 
-use super::{
+use crate::{
     answers,
     forwards::Forwarded,
     io::{Outputs, ReplyTo},
-    outgoing::Outgoing,
-    pbft::check::Lent,
+    leadership::Leadership,
+    options::ShardOptions,
+    outgoing::{Outgoing, encoded},
     quiet::Sleepers,
+    signing::check::Lent,
     space::Space,
     timers::{Millis, Timers},
+    trace::Keeper,
     transfers::Transfers,
 };
-use crate::trace::Keeper;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_applier::TransferId;
-use roadstead_base::settings;
 use roadstead_base::{
     answer::Answer,
-    keys::Keyring,
     outcome::Outcome,
     response::{Rejection, Response},
 };
@@ -38,78 +37,12 @@ use roadstead_spec::{
     outbox::Action,
     raft::{Effect, ReadId},
     wire::{
-        Lane, WireError,
+        Lane,
         body::{ForwardResponse, PayloadSpan, Route},
     },
 };
-use roadstead_store::{Entry, pool::Pool, stats::Histogram};
-use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
-
-/// A shard's options at its start.
-#[derive(Clone, Debug)]
-pub struct ShardOptions {
-    /// This node.
-    pub node: NodeId,
-    /// Boot nonce: makes read ids unique forever.
-    pub boot: u64,
-    /// When things happen.
-    pub timers: settings::Timers,
-    /// How much there may be.
-    pub limits: settings::Limits,
-    /// Where clients reach the nodes, to tell them where a leader lives.
-    pub addresses: BTreeMap<NodeId, String>,
-    /// Signs for this node in groups whose members need not trust each other; `None`: it has none.
-    pub keys: Option<Arc<Keyring>>,
-    /// Whether to record all that happens, for [`super::Outputs::trace`], and not only to keep the
-    /// last of it.
-    pub traced: bool,
-}
-
-/// Counters since the node started, for metrics.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Counters {
-    /// Frames received from peers and delivered to a group.
-    pub frames_received: u64,
-    /// Messages sent to peers.
-    pub messages_sent: u64,
-    /// Frames for groups that are not on this node.
-    pub no_such_group: u64,
-    /// Frames of another incarnation of a group.
-    pub wrong_incarnation: u64,
-    /// Frames whose body was malformed.
-    pub malformed: u64,
-    /// Messages dropped because a group's queue was full.
-    pub dropped: u64,
-    /// Requests rejected as busy.
-    pub busy: u64,
-    /// Writes refused for lack of disk space.
-    pub no_space: u64,
-    /// Writes acknowledged.
-    pub writes: u64,
-    /// Requests answered with an unknown outcome.
-    pub unknown: u64,
-    /// Queries answered.
-    pub queries: u64,
-    /// Elections started, excluding pre-votes.
-    pub elections: u64,
-    /// Ranges of data compared with other members to detect corruption.
-    pub comparisons: u64,
-    /// Times that an idle replica paused its timers.
-    pub sleeps: u64,
-    /// Times that an idle replica became active again, or stopped.
-    pub wakes: u64,
-}
-
-/// Latency histograms since the node started. Samples are rounded up to whole milliseconds.
-#[derive(Debug, Default)]
-pub struct Latencies {
-    /// Writes, until they were applied and acknowledged here.
-    pub writes: Histogram,
-    /// Reads, until they were answered here.
-    pub reads: Histogram,
-    /// Time from passing committed entries to the state machine until it has applied them.
-    pub applies: Histogram,
-}
+use roadstead_store::{Entry, pool::Pool};
+use std::{ops::RangeInclusive, time::Duration};
 
 /// Shared by the groups of a shard; lent to the group that is being stepped.
 pub(crate) struct Context {
@@ -326,18 +259,5 @@ impl Context {
                 encoded(answer.encode_with_term(&route, term, self.frames.to(node, lane)));
             }
         }
-    }
-}
-
-/// What we encode ourselves can only fail by being too large, and sizes are checked before: those
-/// of requests where they come in, those of answers by [`Response::that_travels`], snapshots by the
-/// store's own bounds. So this is a defect: the frame is left out, as a network may lose it, and
-/// the log tells.
-pub(crate) fn encoded(result: Result<(), WireError>) {
-    if let Err(error) = result {
-        tracing::error!(
-            %error,
-            "failed to encode a network message; this is a bug in Roadstead, please report it"
-        );
     }
 }

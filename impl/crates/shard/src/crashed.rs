@@ -6,8 +6,7 @@
 
 use crate::{
     Shard,
-    io::{Operation, Request},
-    member::Origin,
+    io::{Operation, Origin, Request},
 };
 use roadstead_spec::{Index, wire::body::Consistency};
 use roadstead_store::prefix::Local;

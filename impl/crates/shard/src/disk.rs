@@ -6,10 +6,12 @@
 //! the groups that waited for it, and nothing moves while all disks are slow.
 
 use crate::{
-    LOOKS_MAX, Millis, Shard,
+    Shard,
     context::Context,
+    pace::LOOKS_MAX,
     slot::{Phase, Running},
     slowness::Times,
+    timers::Millis,
 };
 use roadstead_spec::{outbox::Ticket, priority::Backoff};
 use roadstead_store::{Completion, Local, space::Room};

@@ -3,14 +3,17 @@
 //! All groups share the connections to a peer, so each group has its own quota. As with
 //! [appends](super::inflights), many small frames are bulk data, and no group fills a queue.
 
-use super::{io::ReplyTo, outage::RENEWALS_ROOM, timers::Millis};
+use crate::{io::ReplyTo, outage::RENEWALS_ROOM, timers::Millis};
 use roadstead_base::{
     flow::{Quota, Usage},
     settings::Limits,
 };
 use roadstead_spec::{
     GroupId, Index, NodeId,
-    wire::{Lane, SMALL_BYTES_MAX},
+    wire::{
+        Lane, SMALL_BYTES_MAX,
+        body::{Purpose, RelayKind},
+    },
 };
 use std::collections::BTreeMap;
 
@@ -97,5 +100,33 @@ impl Forwards {
     pub(crate) fn find(&self, is_such: impl Fn(&Forwarded) -> bool) -> Vec<u64> {
         let found = self.by_number.iter().filter(|(_, write)| is_such(write));
         found.map(|(number, _)| *number).collect()
+    }
+}
+
+/// How a request travels to a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Hop {
+    pub(crate) peer: NodeId,
+    pub(crate) kind: RelayKind,
+    pub(crate) purpose: Option<Purpose>,
+    pub(crate) is_renewal: bool,
+}
+
+impl Hop {
+    /// A plain request.
+    pub const fn new(peer: NodeId, kind: RelayKind) -> Self {
+        Self { peer, kind, purpose: None, is_renewal: false }
+    }
+
+    /// Marks a lease renewal, which may exceed its group's quota of forwarded requests.
+    #[must_use]
+    pub const fn renewing(self, is_renewal: bool) -> Self {
+        Self { is_renewal, ..self }
+    }
+
+    /// The same with a purpose.
+    #[must_use]
+    pub const fn with(self, purpose: Purpose) -> Self {
+        Self { purpose: Some(purpose), ..self }
     }
 }

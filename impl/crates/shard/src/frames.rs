@@ -1,12 +1,11 @@
 //! Routes incoming frames to their group, and decodes those of clients. A frame that is malformed
 //! or names an unknown group is only counted, and perhaps answered.
 
-use super::{
+use crate::{
     Shard,
-    context::encoded,
-    io::{Operation, ReplyTo, Request},
-    member::Origin,
-    pbft::check::Checked,
+    io::{Operation, Origin, ReplyTo, Request},
+    outgoing::encoded,
+    signing::check::Checked,
     slot::{Phase, Running},
 };
 use roadstead_base::{

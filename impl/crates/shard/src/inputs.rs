@@ -1,6 +1,9 @@
 //! Dispatches each input of a turn.
 
-use super::{Input, Shard, member::Origin};
+use crate::{
+    Shard,
+    io::{Input, Origin},
+};
 use roadstead_spec::{NodeId, wire::Lane};
 
 impl Shard {

@@ -1,10 +1,12 @@
 //! The inputs and outputs of a shard's turn (one iteration of the event loop).
 
-use super::timers::Millis;
-use crate::trace::Dump;
+use crate::{
+    signing::check::{Check, Checked},
+    timers::Millis,
+    trace::Dump,
+};
 use bytes::Bytes;
-use roadstead_applier as applier;
-use roadstead_applier::GroupKey;
+use roadstead_applier::{self as applier, GroupKey};
 use roadstead_base::{close::CloseReason, frame::ConnId, outcome::Reason, response::Response};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
@@ -12,11 +14,10 @@ use roadstead_spec::{
     trace::Linked,
     wire::{
         Lane,
-        body::{Address, Consistency, Invitation, Numbered},
+        body::{Address, Consistency, EpochInvitation, Invitation, Numbered, Purpose},
     },
 };
-use roadstead_store as store;
-use roadstead_store::{EntryKind, entry::Entry, submission::Submission};
+use roadstead_store::{self as store, EntryKind, entry::Entry, submission::Submission};
 use std::collections::BTreeMap;
 
 /// Where an answer goes.
@@ -215,7 +216,7 @@ pub enum Input {
     /// What the applier did.
     Done(Vec<applier::Done>),
     /// Messages whose signatures were checked.
-    Checked(Vec<crate::pbft::check::Checked>),
+    Checked(Vec<Checked>),
     /// Entries that were read.
     LogRead {
         /// The question.
@@ -248,13 +249,13 @@ pub struct Outputs {
     /// For the log reader.
     pub log_reads: Vec<LogRead>,
     /// For other threads, once [`super::Shard::lend_checks`] was called. Each must come back.
-    pub checks: Vec<crate::pbft::check::Check>,
+    pub checks: Vec<Check>,
     /// Answers for callers in this process.
     pub local: Vec<(u64, Response)>,
     /// The reasons behind rejections in `local`, by token.
     pub reasons: BTreeMap<u64, Reason>,
     /// Requests of peers that the node's router serves.
-    pub calls: Vec<crate::PeerCall>,
+    pub calls: Vec<PeerCall>,
     /// What groups have applied, once [`super::Shard::tell_applied`] was called.
     pub applied: Vec<(GroupId, Index)>,
     /// Lifecycle changes for the launcher.
@@ -297,7 +298,7 @@ pub enum Lifecycle {
     /// Its leader asks this node to create it.
     Invited(GroupId, Incarnation, Invitation),
     /// A quorum of a PBFT group asks the same.
-    Joins(Box<crate::Joining>),
+    Joins(Box<Joining>),
     /// The members of a PBFT group, which are not its founders any more.
     Signers(GroupId, Vec<NodeId>),
     /// This node serves it no more: it is no member, or its history is disputed.
@@ -338,4 +339,40 @@ fn buffer<K: PartialEq, B: Default>(buffers: &mut Vec<(K, B)>, key: K) -> &mut B
         buffers.len() - 1
     });
     &mut buffers[place].1
+}
+
+/// On whose behalf a request is made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A client of this node or of another member.
+    Client,
+    /// A peer's router.
+    Peer {
+        /// Whether the peer cannot reach the leader itself.
+        may_forward: bool,
+    },
+    /// This node itself. Its stale reads are about this very member.
+    Node,
+}
+
+/// A peer's request that no single query answers. The node passes it to [`crate::Shard::respond`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct PeerCall {
+    /// The caller.
+    pub peer: NodeId,
+    /// The group in the frame's header.
+    pub group: GroupId,
+    /// What it asks for.
+    pub purpose: Purpose,
+    /// Its arguments.
+    pub bytes: Bytes,
+    pub(crate) reply: ReplyTo,
+}
+
+/// A believed invitation to a group that this node does not have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Joining {
+    pub(crate) invitation: EpochInvitation,
+    pub(crate) salt: u128,
 }

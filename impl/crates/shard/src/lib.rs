@@ -17,6 +17,7 @@
     )
 )]
 
+mod activity;
 mod answers;
 mod approvals;
 mod certified;
@@ -27,16 +28,20 @@ mod comparisons;
 mod completions;
 mod condition;
 mod context;
+mod corruption;
 mod crashed;
 mod disk;
 mod forwards;
 mod frames;
 mod growth;
+mod halt;
 mod inflights;
 mod inputs;
 mod intake;
 mod io;
+mod lag;
 mod large;
+mod leadership;
 mod legacy;
 mod lifecycle;
 mod liveness;
@@ -44,6 +49,7 @@ mod locate;
 mod log_budget;
 mod member;
 mod meter;
+mod options;
 mod outage;
 mod outgoing;
 mod pace;
@@ -58,6 +64,7 @@ mod relayed;
 mod requests;
 mod reserved;
 mod shutdown;
+mod signing;
 mod slot;
 mod slowness;
 mod space;
@@ -72,16 +79,19 @@ pub mod trace;
 mod transfers;
 
 pub use condition::{Condition, Trouble};
-pub use context::{Counters, Latencies, ShardOptions};
+pub use context::{Counters, Latencies};
+pub use forwards::Hop;
 pub use io::{
-    ClientAnswers, Input, LegacyFrames, Lifecycle, LogRead, Operation, Outputs, ReadFor, ReplyTo,
-    Request,
+    ClientAnswers, Input, Joining, LegacyFrames, Lifecycle, LogRead, Operation, Outputs, PeerCall,
+    ReadFor, ReplyTo, Request,
 };
+pub use leadership::NotPassedOn;
 pub use member::Extent;
 pub use meter::Load;
-pub use pbft::epochs::{Joining, NotApproved};
-pub use raft::{forced::forced_recovery, leadership::NotPassedOn, membership::NotChanged};
-pub use relay::{Hop, PeerCall};
+pub use options::ShardOptions;
+pub use pbft::epochs::NotApproved;
+pub use raft::{forced::forced_recovery, membership::NotChanged};
+
 pub use roadstead_base::response::{NoAnswer, Rejection, Response};
 pub use slot::OpenGroup;
 pub use summary::{Size, Summary};
@@ -107,10 +117,6 @@ use std::{
     sync::Arc,
 };
 
-/// Groups that a pass over all of them looks at in one turn, if the rest can wait. Each look misses
-/// the processor's caches, so a hundred thousand would delay the node's heartbeats.
-const LOOKS_MAX: usize = 2_000;
-
 /// An event loop's groups.
 pub struct Shard {
     ctx: Context,
@@ -122,7 +128,7 @@ pub struct Shard {
     /// Groups with requests that arrived in this turn.
     dirty: Vec<Local>,
     next_tick: Millis,
-    activities: ticks::Activities,
+    activities: activity::Activities,
     /// Groups that this node led at the last tick, and that were awake.
     leading: u64,
     checkpoint: Checkpoint,
@@ -417,7 +423,7 @@ impl Shard {
         self.activities.update(local, || running.member().activity(&self.ctx));
         let broken = running.member_mut().broken();
         let replica = running.raft().filter(|_| broken.is_none());
-        self.ctx.peers.legacy.follow(group, replica.map(|replica| &replica.core));
+        self.ctx.peers.legacy.follow(group, replica.map(|replica| &replica.core.state));
         if let Some(reason) = broken {
             slot.fail(&mut self.ctx, reason);
         }

@@ -1,9 +1,13 @@
 //! Groups join and leave this node when their members change, or when they are recovered after the
 //! loss of a quorum. Peers are told of addresses, data folders and superseded incarnations.
 
-use super::{
-    Lifecycle, Millis, NotChanged, Shard,
-    slot::{Halt, Phase, Running, Slot},
+use crate::{
+    Shard,
+    halt::Halt,
+    io::Lifecycle,
+    raft::membership::NotChanged,
+    slot::{Phase, Running, Slot},
+    timers::Millis,
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, quiet,

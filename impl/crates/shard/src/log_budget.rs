@@ -10,7 +10,7 @@
 //! way to catch up. So the *surplus*, which is what a log has beyond a part of its group's state,
 //! has a much smaller budget.
 
-use crate::{Millis, Shard, slot::Phase};
+use crate::{Shard, member::Length, slot::Phase, timers::Millis};
 use roadstead_base::{env::batch_size, settings::Limits};
 use roadstead_store::prefix::Local;
 
@@ -26,17 +26,6 @@ const SHORT_PART: u64 = 8;
 const STATE_PART: u64 = 8;
 /// The budget for all surplus, unless two full logs are larger.
 const SURPLUS_BYTES: u64 = 256 << 20;
-
-/// The size of one or more logs.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Length {
-    pub(crate) entries: u64,
-    pub(crate) bytes: u64,
-}
-
-impl Length {
-    pub(crate) const UNLIMITED: Self = Self { entries: u64::MAX, bytes: u64::MAX };
-}
 
 /// A log, as last measured.
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,16 +1,18 @@
 //! The interface between a shard and a running group, which both Raft and PBFT implement.
 
-use super::{
+use crate::{
+    activity::Activity,
+    classifier::Classifier,
     condition::Condition,
     context::Context,
+    growth::Estimator,
+    halt::Halt,
     intake::Intake,
-    io::{LogRead, Request},
-    log_budget::Length,
+    io::{LogRead, Origin, Request},
     summary::Summary,
     tail::Tail,
-    ticks::Activity,
 };
-use roadstead_applier::Outcome;
+use roadstead_applier::{Outcome, StateEpoch};
 use roadstead_base::{api_types::GroupStatus, frame::Frame, response::Rejection};
 use roadstead_spec::{
     EntryId, Index, NodeId,
@@ -18,7 +20,7 @@ use roadstead_spec::{
     quiet::{Event, Rest},
     wire::{ExtendedHeader, WireError},
 };
-use roadstead_store::entry::Entry;
+use roadstead_store::{LogSize, Recovered, entry::Entry};
 
 /// The ends of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,20 +31,6 @@ pub struct Extent {
     pub last: Index,
     /// Last one that is committed.
     pub commit: Index,
-}
-
-/// On whose behalf a request is made.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
-    /// A client of this node or of another member.
-    Client,
-    /// A peer's router.
-    Peer {
-        /// Whether the peer cannot reach the leader itself.
-        may_forward: bool,
-    },
-    /// This node itself. Its stale reads are about this very member.
-    Node,
 }
 
 /// A group that runs on this node.
@@ -144,5 +132,25 @@ pub(crate) trait Member {
     /// The newest entries of its log.
     fn tail(&self) -> &Tail;
     /// Why the group must stop, if it must.
-    fn broken(&mut self) -> Option<crate::slot::Halt>;
+    fn broken(&mut self) -> Option<Halt>;
+}
+
+/// The size of one or more logs.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Length {
+    pub(crate) entries: u64,
+    pub(crate) bytes: u64,
+}
+
+impl Length {
+    pub(crate) const UNLIMITED: Self = Self { entries: u64::MAX, bytes: u64::MAX };
+}
+
+/// What waits for the state machine.
+pub(crate) struct Opening {
+    pub(crate) recovered: Recovered,
+    pub(crate) size: LogSize,
+    pub(crate) epoch: StateEpoch,
+    pub(crate) classifier: Classifier,
+    pub(crate) estimator: Estimator,
 }

@@ -2,7 +2,7 @@
 
 use roadstead_spec::{
     NodeId,
-    wire::{BUFFER_BYTES_MIN, Frames, Lane, SMALL_BYTES_MAX},
+    wire::{BUFFER_BYTES_MIN, Frames, Lane, SMALL_BYTES_MAX, WireError},
 };
 
 /// See the [module](self).
@@ -49,5 +49,18 @@ impl Outgoing {
 
     fn place(&self, peer: NodeId, lane: Lane) -> Option<usize> {
         self.buffers.iter().position(|(to, _)| *to == (peer, lane))
+    }
+}
+
+/// What we encode ourselves can only fail by being too large, and sizes are checked before: those
+/// of requests where they come in, those of answers by [`crate::Response::that_travels`], snapshots by the
+/// store's own bounds. So this is a defect: the frame is left out, as a network may lose it, and
+/// the log tells.
+pub(crate) fn encoded(result: Result<(), WireError>) {
+    if let Err(error) = result {
+        tracing::error!(
+            %error,
+            "failed to encode a network message; this is a bug in Roadstead, please report it"
+        );
     }
 }

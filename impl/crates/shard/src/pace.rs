@@ -3,9 +3,12 @@
 //! A node whose ticks come late cannot tell a silent leader from its own lateness, so its election
 //! timeouts grow. A node that leads hundreds of groups sends the idle ones fewer heartbeats.
 
-use super::timers::Millis;
+use crate::timers::Millis;
 use roadstead_base::{env::batch_size, settings::Timers as Timeouts};
 
+/// Groups that a pass over all of them looks at in one turn, if the rest can wait. Each look misses
+/// the processor's caches, so a hundred thousand would delay the node's heartbeats.
+pub(crate) const LOOKS_MAX: usize = 2_000;
 /// How many times its own lateness a node waits longer for leaders.
 const WAITS_PER_LATENESS: u64 = 4;
 /// Groups that a node leads with a heartbeat each at every tick; with twice as many an idle group

@@ -5,7 +5,8 @@
 //! sleeps at, so no caller has to know what must wake a group.
 
 use crate::{
-    LOOKS_MAX, Shard, context::Context, member::Member, slot::Slot, ticks::Activity, timers::Timers,
+    Shard, activity::Activity, context::Context, member::Member, pace::LOOKS_MAX, slot::Slot,
+    timers::Timers,
 };
 use roadstead_base::env::batch_size;
 use roadstead_spec::{

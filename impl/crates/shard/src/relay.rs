@@ -1,11 +1,9 @@
 //! Routes a node's requests to a local group, through a peer to a remote one, or to the peer itself.
 
-use super::{
+use crate::{
     Shard,
-    context::{Context, encoded},
-    forwards::Forwarded,
-    io::{Operation, ReplyTo, Request},
-    member::Origin,
+    forwards::Hop,
+    io::{Operation, Origin, PeerCall, ReplyTo, Request},
     timers::Millis,
 };
 use bytes::Bytes;
@@ -15,58 +13,15 @@ use roadstead_base::{
     response::{Rejection, Response},
 };
 use roadstead_spec::{
-    GroupId, Incarnation, Index, NodeId, Term,
+    GroupId, Index, NodeId, Term,
     wire::{
-        ExtendedHeader, Lane, WireError,
-        body::{self, ClientResponse, ForwardResponse, Purpose, Relay, RelayKind, Route, Routing},
+        ExtendedHeader, WireError,
+        body::{self, ClientResponse, ForwardResponse, Purpose, Relay, RelayKind},
     },
 };
 
 /// Surveys that one turn answers. Each may look at thousands of groups.
 const SURVEYS_MAX: usize = 16;
-
-/// How a request travels to a peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Hop {
-    peer: NodeId,
-    kind: RelayKind,
-    purpose: Option<Purpose>,
-    is_renewal: bool,
-}
-
-impl Hop {
-    /// A plain request.
-    pub const fn new(peer: NodeId, kind: RelayKind) -> Self {
-        Self { peer, kind, purpose: None, is_renewal: false }
-    }
-
-    /// Marks a lease renewal, which may exceed its group's quota of forwarded requests.
-    #[must_use]
-    pub const fn renewing(self, is_renewal: bool) -> Self {
-        Self { is_renewal, ..self }
-    }
-
-    /// The same with a purpose.
-    #[must_use]
-    pub const fn with(self, purpose: Purpose) -> Self {
-        Self { purpose: Some(purpose), ..self }
-    }
-}
-
-/// A peer's request that no single query answers. The node passes it to [`Shard::respond`].
-#[derive(Debug)]
-#[non_exhaustive]
-pub struct PeerCall {
-    /// The caller.
-    pub peer: NodeId,
-    /// The group in the frame's header.
-    pub group: GroupId,
-    /// What it asks for.
-    pub purpose: Purpose,
-    /// Its arguments.
-    pub bytes: Bytes,
-    reply: ReplyTo,
-}
 
 impl Shard {
     /// Peers that ask for [`Relay::USERS`] reach this group.
@@ -232,54 +187,6 @@ impl Shard {
         }
         let outcome = Outcome::from_peer(response, header);
         self.ctx.reply(asked.group, asked.reply, outcome);
-        Ok(())
-    }
-}
-
-impl Context {
-    /// Hands a request to a peer. An answer from before `floor` is refused.
-    pub(crate) fn relay(
-        &mut self,
-        Hop { peer: to, kind, purpose, is_renewal }: Hop,
-        (group, incarnation): (GroupId, Option<Incarnation>),
-        request: &Request,
-        floor: Index,
-    ) -> Result<(), Rejection> {
-        if !self.peers.links.contains(&to) {
-            return Err(Rejection::NoSuchGroup);
-        }
-        let operation = match &request.operation {
-            Operation::Write(command) => body::Operation::Write(command),
-            Operation::Numbered(command) if purpose.is_some() => body::Operation::Numbered(command),
-            Operation::Numbered(_) => return Err(Rejection::Unnumbered),
-            Operation::Query { bytes, consistency } => {
-                body::Operation::Query { bytes, consistency: *consistency }
-            }
-        };
-        let (number, bytes, room) = (self.number(), request.bytes(), self.bulk_room_left(to));
-        let (forwarded, limits) = (&self.requests.forwarded, &self.options.limits);
-        let lane = forwarded.lane_for(limits, group, bytes, room).or_else(|why| {
-            let has_room = is_renewal && forwarded.has_room_for_renewal(limits, group, bytes);
-            if has_room { Ok(Lane::Control) } else { Err(why) }
-        });
-        // Credits must arrive in order, and their stream's window bounds them.
-        let is_credit = matches!(purpose, Some(Purpose::Changes { .. }));
-        let lane = if is_credit { Lane::Control } else { lane.map_err(Rejection::Busy)? };
-        let Request { reply, deadline, .. } = *request;
-        let timeout_ms = deadline.since(self.now).try_into().unwrap_or(u32::MAX);
-        let relay =
-            Relay { origin_boot: self.options.boot, request: number, timeout_ms, operation };
-        let route = Route { from: self.options.node, to, group, incarnation: Relay::INCARNATION };
-        let out = self.frames.to(to, lane);
-        encoded(match purpose {
-            Some(it) => relay.encode_routed(kind, Routing::new(it, incarnation), &route, out),
-            None => relay.encode_as(kind, &route, out),
-        });
-        let is_query = matches!(request.operation, Operation::Query { .. });
-        self.requests.forwarded.insert(
-            number,
-            Forwarded { to, lane, bytes, reply, group, deadline, is_query, is_credit, floor },
-        );
         Ok(())
     }
 }

@@ -1,10 +1,15 @@
 //! Hands each request to its group, and answers those that no group holds any more: queries that
 //! the applier has done, and forwarded writes whose answer will not come.
 
-use super::{Operation, Rejection, ReplyTo, Request, Shard, member::Origin, queries::Asked};
+use crate::{
+    Shard,
+    io::{Operation, Origin, ReplyTo, Request},
+    queries::Asked,
+};
 use roadstead_applier::{GroupKey, QueryId};
 use roadstead_base::{
     outcome::{Outcome, Reason},
+    response::Rejection,
     restore,
 };
 use roadstead_spec::{GroupId, quiet, wire::body::Consistency};

@@ -1,23 +1,23 @@
 //! The phases of a group on this node: opening, running, failed, being removed.
 
-use super::{
+use crate::{
     classifier::Classifier,
     condition::{Condition, Trouble, UNKNOWN_LINEAGE},
     context::Context,
     growth::Estimator,
+    halt::Halt,
     io::Lifecycle,
-    legacy::MET_NURAFT,
-    member::Member,
+    member::{Member, Opening},
     pbft,
     quiet::Sleep,
     raft,
     timers::Millis,
 };
 use roadstead_applier::{Gone, GroupKey, Outcome, StateEpoch, Work};
-use roadstead_base::restore::Closure;
 use roadstead_base::{
     outcome::{self, Reason},
     response::Rejection,
+    restore::Closure,
     state_machine::{SizeGauge, StateMachine},
 };
 use roadstead_spec::{EntryId, NodeId, cluster::round_size, raft::HardState};
@@ -49,36 +49,10 @@ pub(crate) enum Phase {
     Removing,
 }
 
-/// Why a group has stopped on this node.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Halt {
-    #[error("{}", raft::membership::SUPERSEDED)]
-    Superseded,
-    #[error("{}", MET_NURAFT)]
-    MetNuRaft,
-    #[error("{0}")]
-    Other(String),
-}
-
-impl From<String> for Halt {
-    fn from(message: String) -> Self {
-        Self::Other(message)
-    }
-}
-
 impl Phase {
     pub(crate) fn running(&mut self) -> Option<&mut Running> {
         if let Self::Running(running) = self { Some(running) } else { None }
     }
-}
-
-/// What waits for the state machine.
-pub(crate) struct Opening {
-    pub(crate) recovered: Recovered,
-    pub(crate) size: LogSize,
-    pub(crate) epoch: StateEpoch,
-    pub(crate) classifier: Classifier,
-    pub(crate) estimator: Estimator,
 }
 
 /// A running group, by protocol.

@@ -1,9 +1,6 @@
 //! Free space on the disk of this node and, as far as they report it, of its peers.
 
-use super::{
-    context::{Context, encoded},
-    timers::Millis,
-};
+use crate::{context::Context, outgoing::encoded, timers::Millis};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     wire::{

@@ -1,12 +1,12 @@
 //! A member in a few numbers. Unlike a status it has no text, so a node can report on thousands of
 //! groups every few seconds.
 
-use super::{
-    LOOKS_MAX, Shard,
-    condition::Trouble,
+use crate::{
+    Shard,
+    condition::{Trouble, rekey_advice},
     intake::Intake,
     meter::Load,
-    pbft::epochs::rekey_advice,
+    pace::LOOKS_MAX,
     slot::{Phase, Slot},
     timers::Millis,
 };

@@ -35,10 +35,8 @@ mod slow_node;
 mod transfers;
 mod views;
 
-use super::{
-    Input, Millis, OpenGroup, Operation, Outputs, ReplyTo, Request, Shard, ShardOptions,
-    raft::election::CAMPAIGNS_MAX,
-};
+use super::{Input, Millis, OpenGroup, Operation, Outputs, ReplyTo, Request, Shard};
+use crate::{leadership::CAMPAIGNS_MAX, options::ShardOptions};
 use bytes::Bytes;
 use roadstead_applier::{Done, Job, Outcome, StateEpoch, Work};
 use roadstead_base::{

@@ -4,53 +4,12 @@
 //! at most ticks. Visiting thousands of them would cost more than their writes, so on such a node
 //! an idle leader is visited only for its heartbeats, and an idle follower even less often.
 
-use crate::{Shard, pace::Pace};
+use crate::{Shard, activity::Activity};
 use roadstead_base::env::batch_size;
 use roadstead_store::prefix::Local;
 
 /// Up to this many awake groups get every tick.
 const FEW_GROUPS: usize = 1_000;
-/// Otherwise an idle follower gets one of so many. Its election timer does not depend on them.
-const FOLLOWER_TICKS: u64 = 7;
-
-/// What a member needs ticks for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Activity {
-    /// It has something under way.
-    #[default]
-    Busy,
-    /// Its followers have all entries, and need only heartbeats.
-    IdleLeader,
-    /// It has applied all entries.
-    IdleFollower,
-}
-
-/// Each member's activity after its last call, by local number. Empty while few groups are awake.
-#[derive(Debug, Default)]
-pub(crate) struct Activities(Vec<Activity>);
-
-impl Activities {
-    pub(crate) fn update(&mut self, local: Local, activity: impl FnOnce() -> Activity) {
-        if let Some(known) = self.0.get_mut(local.0 as usize) {
-            *known = activity();
-        }
-    }
-
-    fn of(&self, local: Local) -> Activity {
-        self.0.get(local.0 as usize).copied().unwrap_or_default()
-    }
-}
-
-impl Activity {
-    /// Ticks from one visit to the next.
-    fn period(self, pace: &Pace) -> u64 {
-        match self {
-            Self::Busy => 1,
-            Self::IdleLeader => pace.beat_period(),
-            Self::IdleFollower => FOLLOWER_TICKS,
-        }
-    }
-}
 
 impl Shard {
     pub(super) fn tick(&mut self) {
@@ -80,7 +39,7 @@ impl Shard {
     pub(super) fn tick_groups(&mut self) -> Vec<Local> {
         let (mut groups, mut leaderless) = self.ctx.sleepers.next_tick();
         let tracked = if groups.len() > batch_size(1, FEW_GROUPS) { self.slots.len() } else { 0 };
-        self.activities.0.resize(tracked, Activity::Busy);
+        self.activities.track(tracked);
         let (pace, mut long_log, mut leading) = (self.ctx.leadership.pace, false, 0);
         let now = self.ctx.now;
         let mut early = Vec::from_iter(std::iter::from_fn(|| self.ctx.sleepers.early.pop_due(now)));

@@ -1,12 +1,15 @@
 //! Raises, words and clears the alarms of a group whose members' states differ.
 
-use crate::{context::Context, raft::rounds::Finding, timers::Millis};
+use crate::{
+    context::Context,
+    corruption::{PAGE, outvoted, repair, way_back},
+    raft::rounds::Finding,
+    timers::Millis,
+};
 use roadstead_base::api_types::Alarm;
 use roadstead_spec::{GroupId, Index, NodeId, corruption::Verdict, raft::Config};
 use roadstead_store::{GroupRecord, Protocol};
 use std::collections::BTreeMap;
-
-const PAGE: &str = "docs/operate/alarms.md";
 
 /// By the member that they are about, each with the time at which it was raised.
 #[derive(Default)]
@@ -122,31 +125,4 @@ impl Alarms {
             tracing::info!(group, %member, "alarm {kind} cleared");
         }
     }
-}
-
-/// Why a member has stopped, and how it comes back.
-pub(crate) fn outvoted(group: GroupId, protocol: Protocol, at: Index) -> String {
-    format!(
-        "the state of this member of group {group} differs from that of a quorum after entry \
-         {at}: its data is damaged, or its state machine is not deterministic; this member no \
-         longer serves or votes, and the others keep running; {}",
-        way_back(group, protocol)
-    )
-}
-
-fn way_back(group: GroupId, protocol: Protocol) -> String {
-    match protocol {
-        Protocol::Raft => {
-            format!("to rebuild the replica, stop its node, {} ({PAGE})", repair(group))
-        }
-        Protocol::Pbft => format!(
-            "to rebuild the replica, stop its node, {}; then run `roadstead node rekey NODE` \
-             ({PAGE})",
-            repair(group)
-        ),
-    }
-}
-
-fn repair(group: GroupId) -> String {
-    format!("run `roadstead repair DATA --group {group} --yes`, and start the node")
 }

@@ -1,11 +1,9 @@
 //! The memory, disk and network budgets that all groups of a shard share.
 
-use crate::{
-    growth::Growth, large::LargeWrites, raft::copies::Bandwidth, transfers::retention::Budget,
-};
+use crate::{growth::Growth, large::LargeWrites, transfers::retention::Budget};
 use roadstead_spec::NodeId;
 use roadstead_store::Backlog;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, num::NonZero};
 
 #[derive(Default)]
 pub(crate) struct Quotas {
@@ -22,4 +20,13 @@ pub(crate) struct Quotas {
     pub(crate) retention: Budget,
     pub(crate) large: LargeWrites,
     pub(crate) growth: Growth,
+}
+
+/// What all copies of a node share.
+#[derive(Debug, Default)]
+pub(crate) struct Bandwidth {
+    /// `None`: no limit.
+    pub(crate) bytes_per_second: Option<NonZero<u64>>,
+    /// Until this microsecond it is spent.
+    pub(crate) spent_until: u64,
 }

@@ -31,7 +31,7 @@ const REQUESTS_MAX: usize = 16 << 10;
 const ROUND_MARK: u64 = 1 << 63;
 
 /// Whether the core's answer of this round belongs to a version 0 request.
-pub(super) const fn is_legacy_round(round: Round) -> bool {
+pub(crate) const fn is_legacy_round(round: Round) -> bool {
     round.0 & ROUND_MARK != 0
 }
 
@@ -163,7 +163,7 @@ fn read_answer(asker: i32, term: Term, id: ReadId, standing: Standing) -> Answer
 impl Links {
     /// Takes what the core or the transfer says to `peer` for an answer, if a request of it waits
     /// for just that.
-    pub(super) fn answer(&mut self, peer: NodeId, message: &Message, standing: Standing) -> bool {
+    pub(crate) fn answer(&mut self, peer: NodeId, message: &Message, standing: Standing) -> bool {
         let is_it = |open: &Open| match (message, open.what) {
             (Message::PreVoteResponse { .. }, Owed::PreVote(_))
             | (Message::RequestVoteResponse { .. }, Owed::Vote) => true,
@@ -182,7 +182,7 @@ impl Links {
         of_peer.into_iter().any(|answering| answering.settle(is_it, answer))
     }
 
-    pub(super) fn answer_chunk(
+    pub(crate) fn answer_chunk(
         &mut self,
         peer: NodeId,
         answer: &SnapshotAnswer,

@@ -4,8 +4,7 @@ use super::answer_order::{Owed, Seat, round_of};
 use crate::{
     Shard,
     context::{Context, PeerNodes},
-    io::{Operation, ReplyTo, Request},
-    member::Origin,
+    io::{Operation, Origin, ReplyTo, Request},
     raft::{Replica, core::Core, records::received, space},
 };
 use roadstead_base::{
@@ -238,7 +237,7 @@ impl Asked<'_> {
 }
 
 fn standing(replica: &Replica) -> Standing {
-    super::hooks::standing(&replica.core, replica.receiving.is_active())
+    crate::raft::legacy::standing(&replica.core, replica.receiving.is_active())
 }
 
 fn is_voter(core: &Core, server: i32) -> bool {

@@ -32,7 +32,7 @@ const WAITING_MAX: usize = 1024;
 
 /// A connection that we dialled.
 #[derive(Debug)]
-pub(super) struct Asking {
+pub(crate) struct Asking {
     pub(super) conn: ConnId,
     waiting: Correlator<Sent>,
     frames: Vec<u8>,
@@ -54,13 +54,13 @@ impl Asking {
 
     /// A snapshot has ended. NuRaft refuses the heartbeats that are still under way, and each such
     /// refusal would start the next snapshot.
-    pub(super) fn outdate(&mut self) {
+    pub(crate) fn outdate(&mut self) {
         self.outdated = self.waiting.len();
     }
 
     /// Puts a request on its way: `encode` appends its frame. False: it was dropped, and its answer
     /// is not awaited.
-    pub(super) fn ask(
+    pub(crate) fn ask(
         &mut self,
         now: Millis,
         encode: impl FnOnce(&mut Vec<u8>) -> Result<Asked, Untranslatable>,

@@ -1,34 +1,30 @@
 //! Compatibility with NuRaft: group 0 over connections with the legacy header (version 0).
 //! `roadstead_spec::wire::legacy::translate` translates the messages; this module matches answers
-//! to requests. Raft's driver calls it through [`hooks`].
+//! to requests. Raft's driver calls it through [`crate::raft::legacy`].
 //!
 //! Two rules hold everything together. The k-th answer of a connection belongs to its k-th request:
 //! so frames go to the very connection that they were made for, and one that cannot take them is
 //! closed. And every request is answered or its connection is closed: so nobody's answer can be
 //! taken for somebody else's, whatever is dropped within this node.
 
-mod answer_order;
+pub(crate) mod answer_order;
 mod answering;
 mod asking;
-mod hooks;
 mod nuraft;
 
-pub(crate) use hooks::{
-    answer, answer_chunk, blocks_quorum, forward, is_orphan, needs_empty_noop, probe_snapshot,
-    send, send_chunk,
-};
-pub(crate) use nuraft::MET_NURAFT;
-
-use super::{io::Outputs, raft::core::Core, timers::Millis};
+use crate::{io::Outputs, timers::Millis};
 use answer_order::Answering;
 use asking::Asking;
 use roadstead_base::{close::CloseReason, frame::ConnId};
 use roadstead_spec::{
     GroupId, NodeId, Term,
+    raft::State,
     wire::legacy::translate::{Asked, Ends},
 };
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 /// All version 0 connections of a node, seen from group 0.
 #[derive(Debug, Default)]
@@ -68,7 +64,7 @@ impl Links {
         self.can_carry(group) && self.speaks_legacy(peer)
     }
 
-    fn can_carry(&self, group: GroupId) -> bool {
+    pub(crate) fn can_carry(&self, group: GroupId) -> bool {
         group == GroupId::DEFAULT && !self.is_reincarnated
     }
 
@@ -80,9 +76,9 @@ impl Links {
     }
 
     /// A group was stepped, or (`None`) does not run as a Raft group.
-    pub(super) fn follow(&mut self, group: GroupId, core: Option<&Core>) {
+    pub(super) fn follow(&mut self, group: GroupId, state: Option<&State>) {
         if group == GroupId::DEFAULT {
-            self.view = core.map(|it| View { term: it.state.hard.term, leader: it.state.leader() });
+            self.view = state.map(|it| View { term: it.hard.term, leader: it.leader() });
         }
     }
 
@@ -165,6 +161,16 @@ impl Links {
         if let Some(asking) = self.asking.remove(&peer) {
             out.closes.push((asking.conn, reason));
         }
+    }
+
+    /// The connection that we dialled to `peer`.
+    pub(crate) fn asking(&mut self, peer: NodeId) -> Option<&mut Asking> {
+        self.asking.get_mut(&peer)
+    }
+
+    /// Whether somebody else has dialled a connection.
+    pub(crate) fn is_asked(&self) -> bool {
+        !self.answering.is_empty()
     }
 }
 

@@ -1,19 +1,10 @@
 //! Stops group 0, durably, when a NuRaft server leads it. A member that cannot follow must not look
 //! healthy: an operator who replaces one server after the other would lose the cluster's log.
 
-use crate::{
-    Shard,
-    slot::{Halt, Phase},
-};
+use crate::{Shard, halt::Halt, slot::Phase};
 use bytes::Bytes;
 use roadstead_spec::{GroupId, Index, NodeId, outbox::Ticket};
 use roadstead_store::{Protocol, Submission, Write};
-
-/// Why the group has stopped.
-pub(crate) const MET_NURAFT: &str = "this member has stopped because a NuRaft server tried to act as its leader, which is not \
-     supported; do not replace any more servers. If this is a NuRaft cluster, stop this node and \
-     put its NuRaft server back. To continue without NuRaft, losing the writes that only NuRaft \
-     servers hold, restart all Roadstead members with `header = \"extended\"`";
 
 impl Shard {
     /// A request came in the name of `peer` that only a NuRaft leader sends.

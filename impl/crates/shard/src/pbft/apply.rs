@@ -1,13 +1,11 @@
 //! Finds the next committed entries for the state machine: in memory, or else by a read of the log.
 
-use super::{
-    batch::whole,
-    catch_up::{SEGMENT_BYTES, SEGMENT_ENTRIES},
-};
+use super::catch_up::{SEGMENT_BYTES, SEGMENT_ENTRIES};
 use crate::{
     context::Context,
     io::{LogRead, ReadFor},
     progress::Progress,
+    signing::batch::whole,
     tail::Tail,
 };
 use roadstead_applier::GroupKey;

@@ -1,12 +1,10 @@
 //! Batching: the primary queues the bundles of all members, and proposes them in batches.
 
-use super::{
-    batch::{BATCH_ENTRIES_MAX, batch, bytes_of, check_bundle, checkpoint, header},
-    core::Core,
-    step::Payload,
-    time,
+use super::{core::Core, step::Payload, time};
+use crate::{
+    context::Context,
+    signing::batch::{BATCH_ENTRIES_MAX, batch, bytes_of, check_bundle, checkpoint, header},
 };
-use crate::context::Context;
 use roadstead_spec::{
     Index, NodeId,
     outbox::{Outbox, Ticket},

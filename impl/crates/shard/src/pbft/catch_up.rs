@@ -5,18 +5,23 @@
 //! After no reply, or a wrong one, the next member is asked.
 
 use super::{
-    batch::{BATCH_ENTRIES_MAX, bytes_of, is_without_commands, link},
     chain::Chain,
     core::Core,
     fetch_timer::FetchTimer,
     laggards::{Laggards, id},
     peers::Peers,
-    signer::Statement,
     sources::Sources,
     state_transfer::StateReceiver,
     step::{NO_PAYLOAD, Payload},
 };
-use crate::{context::Context, timers::Millis};
+use crate::{
+    context::Context,
+    signing::{
+        batch::{BATCH_ENTRIES_MAX, bytes_of, is_without_commands, link},
+        signer::Statement,
+    },
+    timers::Millis,
+};
 use bytes::Bytes;
 use roadstead_spec::{
     Index, NodeId,

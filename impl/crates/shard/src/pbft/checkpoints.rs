@@ -8,11 +8,10 @@
 use super::{
     core::{Core, timeout_ms},
     log::Log,
-    signer::Statement,
     state_transfer::Snapshot,
 };
 use crate::{
-    comparisons, context::Context, log_budget::Length, timers::Millis,
+    context::Context, corruption, member::Length, signing::signer::Statement, timers::Millis,
     transfers::retention::Retained,
 };
 use roadstead_applier::Chunk;
@@ -112,7 +111,7 @@ impl Checkpoints {
             kept < ctx.options.limits.snapshot_bytes && self.log_bytes(log) / 2 >= kept;
         let may_differ = has_grown || self.has_lost_member;
         self.is_log_long(ctx, core, log, 1)
-            || (may_differ && elapsed >= comparisons::pause(ctx, self.state_bytes))
+            || (may_differ && elapsed >= corruption::pause(ctx, self.state_bytes))
             || wanted
             || self.requested
             || (ctx.space.is_short() && has_grown)

@@ -2,7 +2,6 @@
 //! in bundles, sends those to the primary, and answers when it has executed them itself.
 
 use super::{
-    batch::{bundle, bytes_of, pack},
     batcher::Batcher,
     bundles::{Answered, PendingBundle, PendingBundles, Waiter},
     core::{Core, delay_ms_max},
@@ -16,6 +15,7 @@ use crate::{
     intake::{EXPIRED, Intake},
     io::{Operation, ReplyTo, Request},
     progress::Progress,
+    signing::batch::{bundle, bytes_of, pack},
     tail::Tail,
 };
 use roadstead_base::{

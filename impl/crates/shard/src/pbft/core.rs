@@ -1,11 +1,13 @@
 //! The protocol's state and this member's identity: what every part of a replica may read. Only
 //! [`Core::step`] and a [change of the members](super::epochs) change it.
 
-use super::signer::Signer;
 use crate::{
-    context::{Context, PeerNodes, encoded},
+    context::{Context, PeerNodes},
+    outgoing::encoded,
+    signing::{check::Check, signer::Signer},
     timers::Millis,
 };
+use bytes::Bytes;
 use roadstead_applier::GroupKey;
 use roadstead_base::{epochs::Epoch, state_machine::Timed};
 use roadstead_spec::{
@@ -14,7 +16,7 @@ use roadstead_spec::{
     trace::{Digest, PbftFact},
     wire::{
         Lane,
-        body::{PbftBody, Route},
+        body::{PbftBody, Route, Signed},
     },
 };
 use std::sync::Arc;
@@ -149,6 +151,12 @@ impl Core {
     /// Sends a small frame to all other members.
     pub(super) fn multicast(&self, ctx: &mut Context, body: &PbftBody<'_>) {
         self.others().for_each(|to| self.send(ctx, to, Lane::Control, body));
+    }
+
+    /// The check of a message without entries that came from its signer.
+    pub(super) fn check(&self, signed: Signed) -> Check {
+        let (key, signer, quorum) = (self.key, Arc::clone(&self.signer), self.quorum());
+        Check { key, from: signed.by, signer, quorum, signed, packed: Bytes::new(), frame_bytes: 0 }
     }
 }
 

@@ -4,8 +4,8 @@
 //! and then multicasts the proposal that it had accepted. A member that has both stores them and
 //! multicasts the pair. The faulty primary stays a member until operators replace it.
 
-use super::{core::Core, epochs::Membership, log::Log, params, signer::Statement};
-use crate::context::Context;
+use super::{core::Core, epochs::Membership, log::Log, params};
+use crate::{context::Context, signing::signer::Statement};
 use roadstead_base::{api_types::Equivocation, hex};
 use roadstead_spec::{
     Index,

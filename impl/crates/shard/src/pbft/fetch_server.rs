@@ -1,15 +1,17 @@
 //! Answers the fetches of members that [catch up](super::catch_up), from memory or from the store.
 
 use super::{
-    batch::{link, pack, unpack},
     catch_up::{NOTICE, PART_BYTES, SEGMENT_BYTES, SEGMENT_ENTRIES},
     core::Core,
     log::Log,
-    signer::Statement,
 };
 use crate::{
     context::Context,
     io::{LogRead, ReadFor},
+    signing::{
+        batch::{link, pack, unpack},
+        signer::Statement,
+    },
 };
 use roadstead_spec::{
     Index, NodeId,

@@ -1,7 +1,9 @@
 //! Leadership transfer, by the rules of [`roadstead_spec::pbft::transfer`].
 
-use super::{Replica, core::timeout_ms, signer::Statement};
-use crate::{NotPassedOn, context::Context, member::Member};
+use super::{Replica, core::timeout_ms};
+use crate::{
+    context::Context, leadership::NotPassedOn, member::Member, signing::signer::Statement,
+};
 use roadstead_spec::{
     NodeId,
     pbft::{

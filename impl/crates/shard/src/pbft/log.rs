@@ -2,12 +2,16 @@
 //! to the store.
 
 use super::{
-    batch::{change, pack},
     chain::Chain,
     checkpoints::Point,
     record::{Record, Truncated},
 };
-use crate::{context::Context, progress::weight, tail::Tail};
+use crate::{
+    context::Context,
+    progress::weight,
+    signing::batch::{change, pack},
+    tail::Tail,
+};
 use bytes::Bytes;
 use roadstead_applier::GroupKey;
 use roadstead_spec::{

@@ -4,10 +4,10 @@ use super::{Replica, apply, evidence::equivocation, state_transfer::Snapshot, st
 use crate::{
     condition::{Condition, Trouble},
     context::Context,
+    halt::Halt,
     intake::{Intake, STOPPED, machine_request},
-    io::{LogRead, Operation, ReadFor, ReplyTo, Request},
-    log_budget::Length,
-    member::{Extent, Member, Origin},
+    io::{LogRead, Operation, Origin, ReadFor, ReplyTo, Request},
+    member::{Extent, Length, Member},
     tail::Tail,
 };
 use roadstead_applier::Outcome;
@@ -470,7 +470,7 @@ impl Member for Replica {
         &self.log.tail
     }
 
-    fn broken(&mut self) -> Option<crate::slot::Halt> {
+    fn broken(&mut self) -> Option<Halt> {
         self.broken.take().map(Into::into)
     }
 }

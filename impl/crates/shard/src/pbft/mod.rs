@@ -10,12 +10,10 @@
 //! Unsigned frames (fetches, status messages) change nothing but what is sent to whom.
 
 mod apply;
-pub mod batch;
 mod batcher;
 mod bundles;
 mod catch_up;
 pub mod chain;
-pub mod check;
 mod checkpoints;
 mod clients;
 mod core;
@@ -36,7 +34,6 @@ mod record;
 mod reminders;
 pub mod restored;
 mod send;
-pub mod signer;
 mod slow_primary;
 mod sources;
 mod state_sender;
@@ -48,6 +45,8 @@ mod time;
 mod view_change_timer;
 mod votes;
 
+pub use crate::signing::{batch, check, signer};
+
 /// Alias of [`signer`].
 pub mod seal {
     pub use super::signer::{Signer as Seal, Statement};
@@ -57,9 +56,11 @@ use self::{
     core::Core,
     epochs::{EpochState, Membership},
     log::Log,
-    signer::Statement,
 };
-use crate::{condition::Lag, context::Context, intake::Intake, progress::Progress, slot::Opening};
+use crate::{
+    context::Context, intake::Intake, lag::Lag, member::Opening, progress::Progress,
+    signing::signer::Statement,
+};
 use roadstead_applier::{GroupKey, StateEpoch};
 use roadstead_base::epochs::Epoch;
 use roadstead_spec::{

@@ -6,8 +6,8 @@
 
 use super::Replica;
 use crate::{
-    condition::Level,
     context::{Context, PeerNodes},
+    lag::Level,
     member::Member,
 };
 use roadstead_spec::{NodeId, pbft::Phase, quiet::Rest, wire::body::Standing};

@@ -4,9 +4,8 @@
 use super::{
     Replica,
     core::{Core, timeout_ms},
-    signer::Statement,
 };
-use crate::{context::Context, timers::Millis};
+use crate::{context::Context, signing::signer::Statement, timers::Millis};
 use roadstead_spec::{
     Index, NodeId,
     pbft::read,

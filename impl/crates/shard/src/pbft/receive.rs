@@ -3,9 +3,7 @@
 
 use super::{
     Replica,
-    batch::{is_without_commands, unpack},
     chain::Chain,
-    check::{Check, Checked},
     checkpoints::Proof,
     core::Core,
     read_index,
@@ -16,7 +14,13 @@ use super::{
     time,
     votes::Votes,
 };
-use crate::context::Context;
+use crate::{
+    context::Context,
+    signing::{
+        batch::{is_without_commands, unpack},
+        check::{Check, Checked},
+    },
+};
 use bytes::Bytes;
 use roadstead_applier::{Chunk, TransferId};
 use roadstead_spec::{
@@ -71,7 +75,7 @@ impl Replica {
             PbftBody::Requests(_) if !core.has_seat() => {}
             PbftBody::Signed { signed, entries } => {
                 let (packed, frame_bytes) = (frame.slice_ref(entries), frame.len());
-                let check = Check { from, packed, frame_bytes, ..Check::of(core, signed) };
+                let check = Check { from, packed, frame_bytes, ..core.check(signed) };
                 self.on_message(ctx, check);
             }
             PbftBody::Requests(packed) => {
@@ -198,7 +202,7 @@ impl Replica {
         loop {
             let signed = self.epoch.deferred.poll(ctx, &self.core, is_urgent)?;
             if self.is_relevant(ctx, &signed) {
-                return Some(Check::of(&self.core, signed));
+                return Some(self.core.check(signed));
             }
         }
     }

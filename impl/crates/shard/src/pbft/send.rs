@@ -1,8 +1,11 @@
 //! Signs the core's messages, once for all receivers, sends them, and retransmits those that may
 //! have been lost.
 
-use super::{Replica, batch::pack, core::Core, log::Log, signer::Statement, votes::Votes};
-use crate::context::Context;
+use super::{Replica, core::Core, log::Log, votes::Votes};
+use crate::{
+    context::Context,
+    signing::{batch::pack, signer::Statement},
+};
 use bytes::Bytes;
 use roadstead_spec::{
     Index, NodeId,

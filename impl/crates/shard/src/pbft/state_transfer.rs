@@ -10,9 +10,10 @@ use super::{
     chain::Chain,
     checkpoints::Proof,
     core::{Core, timeout_ms},
-    signer::Statement,
 };
-use crate::{context::Context, timers::Millis, transfers::stream::PROBE};
+use crate::{
+    context::Context, signing::signer::Statement, timers::Millis, transfers::stream::PROBE,
+};
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
 use roadstead_base::env::batch_size;
 use roadstead_spec::{

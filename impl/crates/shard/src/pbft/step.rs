@@ -1,13 +1,13 @@
 //! Steps the core and carries out its effects. Writes and messages pass through the outbox, which
 //! holds a message back until the write that it depends on is durable.
 
-use super::{
-    Replica,
-    batch::{header, whole},
-    checkpoints::Point,
-    stored,
+use super::{Replica, checkpoints::Point, stored};
+use crate::{
+    context::Context,
+    corruption,
+    member::Member,
+    signing::batch::{header, whole},
 };
-use crate::{comparisons, context::Context, member::Member};
 use roadstead_applier::Work;
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
@@ -370,7 +370,7 @@ impl Replica {
         }
         if let Some(at) = self.checkpoints.outvoted_at(&self.core) {
             ctx.out.job(self.core.key, Work::MarkCorrupt { at });
-            self.halt(comparisons::outvoted(self.core.group, Protocol::Pbft, at));
+            self.halt(corruption::outvoted(self.core.group, Protocol::Pbft, at));
         }
     }
 }

@@ -9,12 +9,18 @@ mod states;
 mod timers;
 
 use super::{
-    batch::{batch, bundle, check_bundle, checkpoint, is_batch, unpack, whole},
     bundles::{PendingBundle, PendingBundles, Waiter},
-    signer::{Signer, Statement},
-    votes::{Votes, is_proved},
+    votes::Votes,
 };
-use crate::{io::ReplyTo, timers::Millis};
+use crate::{
+    io::ReplyTo,
+    signing::{
+        batch::{batch, bundle, check_bundle, checkpoint, is_batch, unpack, whole},
+        check::is_proved,
+        signer::{Signer, Statement},
+    },
+    timers::Millis,
+};
 use bytes::Bytes;
 use roadstead_base::keys::{Keyring, SecretKey};
 use roadstead_spec::{

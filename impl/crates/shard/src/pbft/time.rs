@@ -4,12 +4,12 @@
 //! members whose own timers have run out. Backups say so in *confirmations*: bundles with the
 //! number 0, which the primary puts into the same batch, and which no state machine executes.
 
-use super::{
-    batch::{bundle, bundles, bytes_of, check_bundle, header, pack},
-    batcher::BundleId,
-    core::Core,
+use super::{batcher::BundleId, core::Core};
+use crate::{
+    context::Context,
+    signing::batch::{bundle, bundles, bytes_of, check_bundle, header, pack},
+    timers::Millis,
 };
-use crate::{context::Context, timers::Millis};
 use bytes::Bytes;
 use roadstead_base::state_machine::{Expiry, Timed};
 use roadstead_spec::{

@@ -1,10 +1,9 @@
 //! The signatures of PREPAREs, COMMITs and VIEW-CHANGEs. The core counts votes without them; they
 //! are kept here to build the certificates that convince other members.
 
-use super::signer::{Signer, Statement};
 use roadstead_spec::{
-    pbft::{Certificate, Change, Message, Position, View, epoch},
-    wire::body::{Signature, Signed, Vote},
+    pbft::{Certificate, Change, Message, Position, View},
+    wire::body::{Signed, Vote},
 };
 
 /// PREPAREs of one member that are kept, the newest ones: more than the core counts.
@@ -121,32 +120,5 @@ pub(super) fn enforce_quota<T>(votes: &mut Vec<T>, max: usize, is_own: impl Fn(&
         && let Some(oldest) = votes.iter().position(is_own)
     {
         votes.remove(oldest);
-    }
-}
-
-/// Verifies the signatures of a message and of the certificates in it: the core relies on that. A
-/// certificate needs valid signatures of `quorum` members; invalid ones beside them are ignored.
-pub(super) fn is_proved(signer: &Signer, quorum: usize, signed: &Signed) -> bool {
-    let Signed { by, message, signature, lock: votes, changes: signatures } = signed;
-    let is_locked = |lock: Certificate| {
-        let prepare = Message::Prepare { view: lock.view, at: lock.at };
-        let first = epoch::first(signer.epoch().number, signer.base);
-        lock == first.lock || signer.count(&Statement::of(&prepare), votes) >= quorum
-    };
-    if !signer.has_signed(*by, &Statement::of(message), signature) {
-        return false;
-    }
-    match message {
-        Message::ViewChange { lock, .. } => is_locked(*lock),
-        Message::NewView { view, changes } => {
-            let is_signed = |(change, signature): (&Change, &Signature)| {
-                signer.has_signed(change.by, &Statement::change(view.0, change.lock), signature)
-            };
-            changes.len() == signatures.len()
-                && changes.iter().zip(signatures).all(is_signed)
-                // The view begins at the highest lock; the others change nothing.
-                && changes.iter().map(|change| change.lock).max().is_some_and(is_locked)
-        }
-        _ => true,
     }
 }

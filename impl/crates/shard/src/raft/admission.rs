@@ -1,17 +1,15 @@
 //! What a Raft member does with a client's request: reject it, queue it in the [`Intake`], or
 //! forward it to the leader. Writes are forwarded by every follower, reads by one that lags.
 
-use super::{core::Core, histories::Histories, membership::Membership, space};
+use super::{core::Core, histories::Histories, legacy, membership::Membership, space};
 use crate::{
-    condition::Level,
-    context::{Context, PeerNodes, encoded},
-    forwards::Forwarded,
+    context::{Context, PeerNodes},
+    forwards::{Forwarded, Hop},
     intake::Intake,
-    io::{Operation, ReplyTo, Request},
-    legacy,
-    member::Origin,
+    io::{Operation, Origin, ReplyTo, Request},
+    lag::Level,
+    outgoing::encoded,
     progress::Progress,
-    relay::Hop,
 };
 use roadstead_base::{
     outcome::{Outcome, Reason},

@@ -10,7 +10,6 @@ use crate::{
     timers::Millis,
 };
 use roadstead_spec::{Index, NodeId};
-use std::num::NonZero;
 
 /// What an entry counts beside its bytes: the learner stores and applies it.
 pub(super) const ENTRY_COST: usize = 4 << 10;
@@ -19,15 +18,6 @@ pub(super) const KEY_COST: usize = 1 << 10;
 /// A piece of a log is what the bandwidth allows in one of so many parts of a second. Larger ones
 /// would keep the learner's threads busy for longer than a write takes.
 const PIECES_PER_SECOND: u64 = 200;
-
-/// What all copies of a node share.
-#[derive(Debug, Default)]
-pub(crate) struct Bandwidth {
-    /// `None`: no limit.
-    pub(crate) bytes_per_second: Option<NonZero<u64>>,
-    /// Until this microsecond it is spent.
-    spent_until: u64,
-}
 
 /// What may be sent to a peer now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,61 +7,23 @@
 //!   until it hears one, or a voter comes back.
 //! - The timeouts of groups without a leader are spread so that a node starts [`STARTS_PER_MS`]
 //!   campaign a millisecond on average.
-//! - At most [`CAMPAIGNS_MAX`] campaigns of a node are under way. The others wait for a permit, in
-//!   the order in which they were due.
+//! - At most [`CAMPAIGNS_MAX`](crate::leadership::CAMPAIGNS_MAX) campaigns of a node are under way.
+//!   The others wait for a permit, in the order in which they were due.
 //!
 //! With a few groups none of this shows. Timers are nondeterministic inputs of the core, so nothing
 //! here can harm safety.
 
 use super::core::Core;
-use crate::{
-    context::{Context, Leadership},
-    timers::{Millis, Timers},
-};
+use crate::{context::Context, leadership::Leadership, timers::Millis};
 use roadstead_spec::{
     Term, priority,
     raft::{Event, Role},
 };
-use std::collections::BTreeMap;
 
-/// Campaigns of one node that are under way at most.
-pub(crate) const CAMPAIGNS_MAX: usize = 256;
 /// How often a group's election timeout doubles at most: 16 times the configured one.
 const DOUBLINGS_MAX: u64 = 4;
 /// Campaigns that groups without a leader start per millisecond, on average.
 const STARTS_PER_MS: u64 = 1;
-
-/// Campaigns of a node's groups, named by their local numbers.
-#[derive(Debug, Default)]
-pub(crate) struct Campaigns {
-    /// Those under way, with the moment at which its permit expires.
-    under_way: BTreeMap<u32, Millis>,
-    /// Groups whose timeout has ended, by the moment at which it did.
-    due: Timers,
-    /// Groups without a leader at the last tick.
-    pub(crate) leaderless: u64,
-}
-
-impl Campaigns {
-    /// The group that may campaign next, if there is a permit.
-    pub(crate) fn next(&mut self, now: Millis) -> Option<u32> {
-        if self.under_way.len() >= CAMPAIGNS_MAX {
-            self.under_way.retain(|_, until| *until > now);
-        }
-        if self.under_way.len() < CAMPAIGNS_MAX { self.due.pop_due(now) } else { None }
-    }
-
-    /// How many there are.
-    #[cfg(test)]
-    pub(crate) fn under_way(&self) -> usize {
-        self.under_way.len()
-    }
-
-    /// The group does not campaign any more.
-    pub(crate) fn end(&mut self, local: u32) {
-        self.under_way.remove(&local);
-    }
-}
 
 /// The two timeouts of a member.
 #[derive(Debug)]

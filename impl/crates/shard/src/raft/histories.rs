@@ -1,11 +1,11 @@
 //! Connects a member to [`roadstead_spec::history`], which detects peers whose log has another
 //! history, as after a restore from an old backup, and decides which side yields.
 
-use super::core::Core;
+use super::{core::Core, legacy};
 use crate::{
     condition::UNKNOWN_LINEAGE,
-    context::{Context, PeerNodes, encoded},
-    legacy,
+    context::{Context, PeerNodes},
+    outgoing::encoded,
 };
 use roadstead_spec::{
     Index, NodeId, Term,

@@ -2,8 +2,7 @@
 
 use super::{core::Core, records};
 use crate::{
-    context::Context, log_budget::Length, progress::weight, tail::Tail,
-    transfers::retention::Retained,
+    context::Context, member::Length, progress::weight, tail::Tail, transfers::retention::Retained,
 };
 use roadstead_applier::StateEpoch;
 use roadstead_spec::{EntryId, Index, outbox::Ticket, raft::Event};

@@ -3,16 +3,17 @@
 
 use super::{Replica, admission::reader, proposals::abandon, space, step::Payloads};
 use crate::{
-    condition::{Condition, Level, Trouble},
+    activity::Activity,
+    condition::{Condition, Trouble},
     context::Context,
     forwards::Forwarded,
+    halt::Halt,
     intake::{EXPIRED, Intake, STOPPED, machine_request},
-    io::{LogRead, ReadFor, Request},
-    log_budget::Length,
-    member::{Extent, Member, Origin},
+    io::{LogRead, Origin, ReadFor, Request},
+    lag::Level,
+    member::{Extent, Length, Member},
     summary::Summary,
     tail::Tail,
-    ticks::Activity,
 };
 use roadstead_applier::Outcome;
 use roadstead_base::{answer::Answer, api_types::GroupStatus, frame::Frame, response::Rejection};
@@ -397,7 +398,7 @@ impl Member for Replica {
         &self.log.tail
     }
 
-    fn broken(&mut self) -> Option<crate::slot::Halt> {
+    fn broken(&mut self) -> Option<Halt> {
         self.broken.take()
     }
 }

@@ -9,7 +9,7 @@
 
 use super::core::Core;
 use crate::{
-    context::{Context, PeerNodes, encoded},
+    context::{Context, PeerNodes},
     intake::Intake,
     io::{Lifecycle, ReplyTo},
     timers::Millis,
@@ -20,8 +20,8 @@ use roadstead_spec::{
     invitation::{self, Referral, Sender},
     raft::{Event, Goal, Message, Paper, Params, Part, Role, Roster, Rules, State, Unchanged},
     wire::{
-        Lane, StoreId,
-        body::{Invitation, Members, Route},
+        StoreId,
+        body::{Invitation, Members},
     },
 };
 use roadstead_store::GroupRecord;
@@ -29,11 +29,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Election timeouts before each invitation to a founder, whose operator may be adding the group.
 const FOUNDER_TIMEOUTS: u64 = 5;
-
-/// Why a group stops that was recovered without this node.
-pub(crate) const SUPERSEDED: &str = "the group lost its quorum, and was recovered without this member; `roadstead group members \
-     ID add NODE` replaces this stale replica with the group's data, and `roadstead group remove \
-     ID --only-on NODE` deletes it";
 
 /// Why a membership change did not complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -93,19 +88,6 @@ struct Removed {
     at: EntryId,
     /// A member that stays.
     successor: Option<NodeId>,
-}
-
-impl Context {
-    pub(crate) fn send_members(&mut self, route: &Route, message: &Members) {
-        let lane = match message {
-            Members::Invite(invitation) => Lane::of_bytes(invitation.genesis.len()),
-            Members::InviteToEpoch(_) => Lane::Bulk,
-            _ => Lane::Control,
-        };
-        if self.peers.links.contains(&route.to) {
-            encoded(message.encode(route, self.frames.to(route.to, lane)));
-        }
-    }
 }
 
 /// What a member knows about the others beyond the configuration, and whether it was removed.

@@ -15,6 +15,7 @@ pub(crate) mod election;
 pub(crate) mod forced;
 mod histories;
 pub(crate) mod leadership;
+pub(crate) mod legacy;
 mod log;
 mod member;
 pub(crate) mod membership;
@@ -38,8 +39,13 @@ mod tests;
 
 use self::core::Core;
 use crate::{
-    condition::Lag, context::Context, intake::Intake, member::Member, progress::Progress,
-    slot::Opening, timers::Millis,
+    context::Context,
+    halt::Halt,
+    intake::Intake,
+    lag::Lag,
+    member::{Member, Opening},
+    progress::Progress,
+    timers::Millis,
 };
 use admission::Admission;
 use apply::Applying;
@@ -94,7 +100,7 @@ pub(crate) struct Replica {
     /// Since when the disk owes an answer.
     waits_for_disk: Option<Millis>,
     /// Why the group must stop. The shard looks after each call.
-    pub(crate) broken: Option<crate::slot::Halt>,
+    pub(crate) broken: Option<Halt>,
 }
 
 impl Replica {

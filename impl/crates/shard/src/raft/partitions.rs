@@ -8,27 +8,12 @@ use crate::{Shard, context::Context};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     priority::{Backoff, Candidate},
-    reach::Reach,
     wire::body::{Members, Route},
 };
 use std::cmp::Reverse;
 
 /// Election timeouts between two transfers of a group, at first.
 const RETRY_TIMEOUTS: u64 = 4;
-
-/// What a node's groups share.
-#[derive(Debug)]
-pub(crate) struct Topology {
-    pub(crate) reach: Reach,
-    /// Since the links last aged.
-    ticks: u64,
-}
-
-impl Topology {
-    pub(crate) fn new(node: NodeId) -> Self {
-        Self { reach: Reach::new(node), ticks: 0 }
-    }
-}
 
 /// The transfers that one member has begun because of a partition.
 #[derive(Debug, Default)]

@@ -10,11 +10,7 @@
 
 use super::{Replica, leadership};
 use crate::{
-    Shard,
-    condition::Level,
-    context::{Context, Leadership},
-    member::Member,
-    timers::Millis,
+    Shard, context::Context, lag::Level, leadership::Leadership, member::Member, timers::Millis,
 };
 use roadstead_spec::{
     GroupId, NodeId, Term,
@@ -34,19 +30,6 @@ const RETRY_TIMEOUTS: u64 = 4;
 const DEPOSED_TIMEOUTS: u64 = 60;
 /// Transfers that a node begins with one tick. Their campaigns need no permits.
 const TRANSFERS_MAX: usize = 50;
-
-/// What a node's groups share.
-#[derive(Debug, Default)]
-pub(crate) struct NodePriorities {
-    pub(super) own: Priorities,
-    /// Whether this node has met any priority but the default. Until then groups skip all this.
-    pub(super) are_used: bool,
-    /// The last tick, and the transfers that have begun since.
-    ticked: Millis,
-    transfers: usize,
-    /// When each peer last got a new connection, in either direction.
-    pub(crate) linked: BTreeMap<NodeId, Millis>,
-}
 
 /// What a leader was told in its term, and when.
 #[derive(Debug, Default)]

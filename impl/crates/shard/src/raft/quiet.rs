@@ -1,7 +1,7 @@
 //! When a Raft member may [sleep](crate::quiet), and how its timers go on afterwards.
 
 use super::Replica;
-use crate::{condition::Level, context::Context, member::Member, ticks::Activity, timers::Millis};
+use crate::{activity::Activity, context::Context, lag::Level, member::Member, timers::Millis};
 use roadstead_spec::{
     NodeId, priority,
     quiet::Rest,

@@ -1,7 +1,7 @@
 //! Decodes the frames of other members, and decides which of their messages reach the core.
 
 use super::{Replica, histories::YIELDS, leadership, records, space, step::Payloads};
-use crate::{context::Context, io::Lifecycle, member::Member, slot::Halt};
+use crate::{context::Context, halt::Halt, io::Lifecycle, member::Member};
 use bytes::Bytes;
 use roadstead_base::outcome::Reason;
 use roadstead_spec::{

@@ -13,13 +13,13 @@ use super::{
     copies::{Allowance, Copies, ENTRY_COST},
     core::Core,
     histories::Histories,
-    records, space,
+    legacy, records, space,
 };
 use crate::{
-    context::{Context, encoded},
+    context::Context,
     inflights::Inflights,
     io::{LogRead, ReadFor},
-    legacy,
+    outgoing::encoded,
     tail::Tail,
     timers::Millis,
     transfers::Id,

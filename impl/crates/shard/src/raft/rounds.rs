@@ -2,8 +2,10 @@
 
 use super::{core::Core, histories::Histories, membership::Membership};
 use crate::{
-    comparisons::{outvoted, pause},
-    context::{Context, encoded},
+    context::Context,
+    corruption::{outvoted, pause},
+    halt::Halt,
+    outgoing::encoded,
     progress::Progress,
     timers::Millis,
 };
@@ -25,7 +27,7 @@ const ROUND_MAX: u64 = 10;
 /// What a round needs of this node's replica.
 pub(crate) struct Participant<'a> {
     pub(super) apply: &'a mut Progress,
-    pub(super) broken: &'a mut Option<crate::slot::Halt>,
+    pub(super) broken: &'a mut Option<Halt>,
     pub(super) core: &'a Core,
     pub(super) histories: &'a Histories,
     pub(super) membership: &'a Membership,

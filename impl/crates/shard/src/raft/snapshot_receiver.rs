@@ -1,13 +1,8 @@
 //! Receives a leader's snapshot. The applier stages the chunks, and each response names the chunk
 //! that it expects next.
 
-use super::core::Core;
-use crate::{
-    context::{Context, encoded},
-    legacy,
-    timers::Millis,
-    transfers::STALLED_TIMEOUTS,
-};
+use super::{core::Core, legacy};
+use crate::{context::Context, outgoing::encoded, timers::Millis, transfers::STALLED_TIMEOUTS};
 use bytes::Bytes;
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
 use roadstead_spec::{

@@ -4,14 +4,10 @@ use super::{
     catch_up::{id, margin},
     copies::{Allowance, Copies, KEY_COST},
     core::Core,
+    legacy,
     membership::Membership,
 };
-use crate::{
-    context::{Context, encoded},
-    legacy,
-    timers::Millis,
-    transfers::stream::Stream,
-};
+use crate::{context::Context, outgoing::encoded, timers::Millis, transfers::stream::Stream};
 use roadstead_applier::{Chunk, TransferId, Work};
 use roadstead_spec::{
     EntryId, Index, NodeId,

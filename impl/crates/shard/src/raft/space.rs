@@ -2,11 +2,7 @@
 //! dropped, as a network may, and only elections are put off, so nothing here can harm safety.
 
 use super::core::Core;
-use crate::{
-    classifier::Classifier,
-    context::{Context, encoded},
-    tail::Tail,
-};
+use crate::{classifier::Classifier, context::Context, outgoing::encoded, tail::Tail};
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     NodeId,

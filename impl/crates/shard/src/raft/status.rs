@@ -1,7 +1,7 @@
 //! The status of a Raft group, for operators.
 
-use super::{Replica, histories::explain_dispute, space};
-use crate::{context::Context, legacy, member::Member};
+use super::{Replica, histories::explain_dispute, legacy, space};
+use crate::{context::Context, member::Member};
 use roadstead_base::api_types::{
     Configuration, Flow, GroupState, GroupStatus, MemberProgress, Queues, Role,
 };

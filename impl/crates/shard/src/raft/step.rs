@@ -1,8 +1,8 @@
 //! Steps the core and hands each effect to the part that carries it out. This is the only
 //! interpreter of Raft's effects.
 
-use super::{Replica, log::submit, proposals::abandon, slow_leader::SlowLeader};
-use crate::{context::Context, io::Request, legacy};
+use super::{Replica, legacy, log::submit, proposals::abandon, slow_leader::SlowLeader};
+use crate::{context::Context, io::Request};
 use bytes::Bytes;
 use roadstead_base::response::Rejection;
 use roadstead_spec::{

@@ -2,7 +2,8 @@
 
 use super::group::{GROUP, Group, Kind::Raft, between};
 use crate::{
-    condition::{Lag, Trouble},
+    condition::Trouble,
+    lag::Lag,
     slot::{Phase, Running},
 };
 use roadstead_base::settings::Limits;

@@ -2,11 +2,10 @@
 
 use super::group::{GROUP, Group, Kind::Pbft};
 use crate::{
-    Joining, Lifecycle, NotApproved,
-    pbft::{
-        batch::{batch, pack},
-        chain::then,
-    },
+    Lifecycle, NotApproved,
+    io::Joining,
+    pbft::chain::then,
+    signing::batch::{batch, pack},
 };
 use roadstead_base::{
     api_types::{Approval, Approvals, GroupState},

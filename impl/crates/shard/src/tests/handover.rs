@@ -1,7 +1,7 @@
 //! Tests of leadership transfer.
 
 use super::{Cluster, Input, Member, Millis, NODES};
-use crate::NotPassedOn;
+use crate::leadership::NotPassedOn;
 use roadstead_spec::{GroupId, NodeId, trace::Linked, wire::Version};
 use std::time::Duration;
 

@@ -7,8 +7,8 @@ use super::{
     opening, options,
 };
 use crate::{
-    Input, Lifecycle, LogRead, Millis, Outputs, Shard, ShardOptions,
-    pbft::{check::Check, seal::Seal},
+    Input, Lifecycle, LogRead, Millis, Outputs, Shard, options::ShardOptions, pbft::seal::Seal,
+    signing::check::Check,
 };
 use roadstead_applier::{Applier, Job};
 use roadstead_base::{

@@ -1,10 +1,9 @@
 //! Tests with one Byzantine member in a PBFT group: the test has its key.
 
 use super::group::{Group, Kind::Pbft, between};
-use crate::pbft::{
-    batch::{batch, bundle, pack, unpack},
-    chain::then,
-    seal::Statement,
+use crate::{
+    pbft::{chain::then, seal::Statement},
+    signing::batch::{batch, bundle, pack, unpack},
 };
 use bytes::Bytes;
 use roadstead_base::{api_types::GroupState, hex, keys::SecretKey, settings::Limits};

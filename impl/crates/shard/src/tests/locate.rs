@@ -6,7 +6,7 @@ use super::{
     opening,
     parts::{LOCAL, take_frames},
 };
-use crate::{Input, Lifecycle, pbft::signer::Statement};
+use crate::{Input, Lifecycle, signing::signer::Statement};
 use roadstead_spec::{
     NodeId,
     wire::{

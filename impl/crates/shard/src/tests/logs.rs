@@ -1,7 +1,7 @@
 //! Tests that logs stay short, in memory and on disk, and that lagging members catch up.
 
 use super::group::{GROUP, Group, Kind, between, on};
-use crate::{Input, Lifecycle, log_budget::Length};
+use crate::{Input, Lifecycle, member::Length};
 use roadstead_base::{response::Response, settings::Limits};
 use roadstead_spec::wire::Lane;
 

@@ -1,7 +1,7 @@
 //! Tests of priorities: preferred leaders, and voters that do not lead.
 
 use super::group::{GROUP, Group, Kind, between};
-use crate::{Input, NotPassedOn};
+use crate::{Input, leadership::NotPassedOn};
 use roadstead_spec::NodeId;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! A group that was created for a restore.
 
 use super::{group::GROUP, parts::shard};
-use crate::{Millis, Operation, Rejection, ReplyTo, Request, Response, member::Origin};
+use crate::{Millis, Operation, Rejection, ReplyTo, Request, Response, io::Origin};
 use roadstead_base::outcome::{Outcome, Reason};
 
 #[test]

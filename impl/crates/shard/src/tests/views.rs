@@ -1,7 +1,7 @@
 //! Tests of PBFT's retransmissions and view changes.
 
 use super::group::{GROUP, Group, Kind::Pbft, between};
-use crate::{Input, NotPassedOn, pbft::signer::Statement};
+use crate::{Input, leadership::NotPassedOn, signing::signer::Statement};
 use roadstead_base::{
     response::{Rejection, Response},
     settings::Limits,

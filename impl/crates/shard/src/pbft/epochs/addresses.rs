@@ -1,6 +1,7 @@
 //! Signs and verifies [the addresses of members](crate::locate), with the keys of the current epoch.
 
-use super::super::{Replica, signer::Statement};
+use super::super::Replica;
+use crate::signing::signer::Statement;
 use roadstead_spec::{
     NodeId,
     wire::body::{Located, Vote},

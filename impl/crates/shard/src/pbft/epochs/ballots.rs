@@ -1,7 +1,6 @@
 //! What each node says about the next members just now, this one included.
 
-use super::super::signer::Signer;
-use crate::timers::Millis;
+use crate::{signing::signer::Signer, timers::Millis};
 use roadstead_base::epochs::Epoch;
 use roadstead_spec::{
     NodeId,

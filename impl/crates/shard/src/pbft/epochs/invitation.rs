@@ -1,6 +1,7 @@
 //! Verifies the signatures of an invitation for [`invitation::check`], and adds its group.
 
 use super::{super::record::Record, membership::Membership};
+use crate::io::Joining;
 use roadstead_base::{epochs::Epoch, keys::Keyring};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
@@ -67,13 +68,6 @@ pub(super) fn check(
         Refusal::UnknownSigners => UNKNOWN,
         _ => FORGED,
     })
-}
-
-/// A believed invitation to a group that this node does not have.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Joining {
-    invitation: EpochInvitation,
-    salt: u128,
 }
 
 impl Joining {

@@ -1,6 +1,6 @@
 //! What a member stores about its group's epochs, and about its own key.
 
-use super::super::signer::{Signer, founding};
+use crate::signing::signer::{Signer, founding};
 use bytes::Bytes;
 use roadstead_base::{
     epochs::Epoch,

@@ -14,11 +14,11 @@ mod state;
 mod tests;
 mod trace;
 
-pub use invitation::Joining;
+pub use crate::io::Joining;
 pub(super) use membership::Membership;
 pub(crate) use membership::own_key;
 pub use operator::NotApproved;
-pub(crate) use operator::rekey_advice;
+
 pub(super) use state::EpochState;
 
 use super::{Replica, core::timeout_ms, log::Log, params, step::NO_PAYLOAD, stored};

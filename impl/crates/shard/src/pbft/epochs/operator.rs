@@ -1,7 +1,7 @@
 //! What an operator asks of a member, and sees: its approval, and who waits for whom.
 
 use super::super::Replica;
-use crate::context::Context;
+use crate::{condition::rekey_advice, context::Context};
 use roadstead_base::{
     api_types::{Approval, Approvals, Configuration, PendingChange},
     epochs::Epoch,
@@ -261,15 +261,4 @@ impl Replica {
             }
         })
     }
-}
-
-/// What to do for a member whose current key the group has not approved.
-pub(crate) fn rekey_advice(node: NodeId) -> String {
-    format!(
-        "this node has lost data or has a new signing key, and has no vote until the other members \
-         approve its key; run `roadstead node rekey {node}`, or, if the nodes have different \
-         operators, have each run `roadstead group members GROUP rekey {node} --own` with their \
-         own nodes in --endpoints (library: call `Handle::approve_members` on the other members, \
-         with the `key` from this node's `Handle::approvals`)"
-    )
 }

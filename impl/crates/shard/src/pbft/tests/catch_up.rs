@@ -5,9 +5,9 @@ use crate::{
     context::Context,
     pbft::{
         Replica,
-        batch::BATCH_ENTRIES_MAX,
         catch_up::{NOTICE, PART_BYTES},
     },
+    signing::batch::BATCH_ENTRIES_MAX,
     tests::parts::{first_time, pbft_replica, receivers, take_frames},
 };
 use roadstead_spec::{

@@ -6,12 +6,12 @@ use crate::{
     context::Context,
     pbft::{
         Replica,
-        batch::{batch, pack, unpack},
         catch_up::{PART_BYTES, SEGMENT_BYTES},
         fetch_timer::FetchTimer,
         laggards,
         sources::Sources,
     },
+    signing::batch::{batch, pack, unpack},
     tests::parts::{first_time, pbft_replica, receivers, take_frames},
     transfers::Margin,
 };

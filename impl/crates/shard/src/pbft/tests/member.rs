@@ -2,8 +2,9 @@
 
 use super::{at, signed};
 use crate::{
-    Millis, NotPassedOn,
+    Millis,
     intake::machine_request,
+    leadership::NotPassedOn,
     member::Member,
     pbft::{peers::Peers, read_index},
     tests::parts::{pbft_replica, receivers},

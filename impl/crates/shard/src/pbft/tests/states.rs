@@ -9,10 +9,10 @@ use crate::{
         Replica,
         checkpoints::{Checkpoints, Point, Proof},
         core::Core,
-        signer::Statement,
         state_sender::StateSender,
         state_transfer::StateReceiver,
     },
+    signing::signer::Statement,
     tests::parts::{first_time, pbft_replica, receivers},
     transfers::Margin,
 };

@@ -1,7 +1,11 @@
 //! Election timeouts and campaign permits.
 
-use super::{CAMPAIGNS_MAX, Campaigns, ElectionTimer, Millis, Term};
-use crate::{raft::Replica, tests::parts::raft_replica};
+use super::{ElectionTimer, Millis, Term};
+use crate::{
+    leadership::{CAMPAIGNS_MAX, Campaigns},
+    raft::Replica,
+    tests::parts::raft_replica,
+};
 
 #[test]
 fn a_campaign_waits_until_a_permit_expires() {

@@ -1,7 +1,10 @@
 //! When a peer counts as a transfer target.
 
-use super::{Millis, NodeId, NotPassedOn, TransferTargets, may_lead, transfer_to};
-use crate::raft::tests::leader;
+use super::{Millis, NodeId, may_lead, transfer_to};
+use crate::{
+    leadership::{NotPassedOn, TransferTargets},
+    raft::tests::leader,
+};
 
 const PEER: NodeId = NodeId(2);
 
@@ -44,10 +47,10 @@ fn an_operator_learns_why_a_target_is_unfit() {
 #[test]
 fn each_group_is_offered_once_to_a_returned_peer_even_if_that_takes_several_ticks() {
     let mut shard = crate::tests::parts::shard();
-    shard.slots.resize_with(crate::LOOKS_MAX + 1, || None);
+    shard.slots.resize_with(crate::pace::LOOKS_MAX + 1, || None);
     shard.ctx.leadership.targets.up(Millis(0), PEER, true);
     shard.ctx.now = Millis(30_000);
-    for next in [Some(crate::LOOKS_MAX), None] {
+    for next in [Some(crate::pace::LOOKS_MAX), None] {
         shard.rebalance_leaders();
         assert_eq!(shard.ctx.leadership.targets.back.get(&PEER).map(|it| it.next_place), next);
     }

@@ -1,11 +1,7 @@
 //! What a replica knows of itself and of its peers.
 
 use super::{Index, Millis, NodeId, Term, leader, raft_replica};
-use crate::{
-    condition::{Level, Trouble},
-    intake::machine_request,
-    member::Member,
-};
+use crate::{condition::Trouble, intake::machine_request, lag::Level, member::Member};
 use roadstead_spec::{EntryId, raft::Role};
 use std::time::Duration;
 

@@ -108,7 +108,7 @@ impl Statement {
     }
 
     /// The read index for the request of `reader` with this nonce.
-    pub(super) fn read_index(reader: NodeId, nonce: [u64; 2], index: Index) -> Self {
+    pub(crate) fn read_index(reader: NodeId, nonce: [u64; 2], index: Index) -> Self {
         let (at, mut other) = (Position { index, ..Position::default() }, [0; 32]);
         other[..16].copy_from_slice(nonce.map(u64::to_le_bytes).as_flattened());
         Self { other, ..Self::new(Kind::ReadIndex, reader.0.into(), at) }
@@ -178,7 +178,7 @@ pub struct Signer {
     /// reject each other's signatures.
     genesis: [u8; 32],
     /// The log with which the epoch begins. A lock on it needs no signatures.
-    pub(super) base: Position,
+    pub(crate) base: Position,
 }
 
 impl Signer {
@@ -191,7 +191,7 @@ impl Signer {
         Ok(Self::in_epoch(keys, (node, keys.own.clone()), &founding, Epoch::first(&founding)))
     }
 
-    pub(super) fn in_epoch(
+    pub(crate) fn in_epoch(
         keys: &Arc<Keyring>,
         own: (NodeId, SecretKey),
         of: &Founding,
@@ -214,7 +214,7 @@ impl Signer {
     }
 
     /// For a group whose epoch 0 begins with this log.
-    pub(super) fn behind(self, base: Position) -> Self {
+    pub(crate) fn behind(self, base: Position) -> Self {
         if self.epoch.number == 0 { Self { base, ..self } } else { self }
     }
 
@@ -234,15 +234,15 @@ impl Signer {
         self.seat
     }
 
-    pub(super) const fn keys(&self) -> &Arc<Keyring> {
+    pub(crate) const fn keys(&self) -> &Arc<Keyring> {
         &self.keys
     }
 
-    pub(super) const fn secret(&self) -> &SecretKey {
+    pub(crate) const fn secret(&self) -> &SecretKey {
         &self.own
     }
 
-    pub(super) fn bytes(&self, by: NodeId, statement: &Statement) -> [u8; 133] {
+    pub(crate) fn bytes(&self, by: NodeId, statement: &Statement) -> [u8; 133] {
         let Statement { kind, view, index, digest, other } = statement;
         let parts: [&[u8]; 8] = [
             DOMAIN,

@@ -3,13 +3,15 @@
 
 use super::{
     batch::{is_batch, unpack},
-    core::Core,
-    signer::Signer,
-    votes::is_proved,
+    signer::{Signer, Statement},
 };
 use bytes::Bytes;
 use roadstead_applier::GroupKey;
-use roadstead_spec::{NodeId, pbft::Message, wire::body::Signed};
+use roadstead_spec::{
+    NodeId,
+    pbft::{Certificate, Change, Message, epoch},
+    wire::body::{Signature, Signed},
+};
 use roadstead_store::entry::Entry;
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -25,13 +27,13 @@ pub struct Check {
     /// Its group. Messages of one group should come back in their order: one that overtakes the
     /// message before it may be dropped, and must then be sent again.
     pub key: GroupKey,
-    pub(super) from: NodeId,
-    pub(super) signer: Arc<Signer>,
-    pub(super) quorum: usize,
-    pub(super) signed: Signed,
+    pub(crate) from: NodeId,
+    pub(crate) signer: Arc<Signer>,
+    pub(crate) quorum: usize,
+    pub(crate) signed: Signed,
     /// The entries of a proposal.
-    pub(super) packed: Bytes,
-    pub(super) frame_bytes: usize,
+    pub(crate) packed: Bytes,
+    pub(crate) frame_bytes: usize,
 }
 
 /// A [`Check`] that is done.
@@ -39,16 +41,10 @@ pub struct Check {
 pub struct Checked {
     pub(crate) check: Check,
     /// Those that come with the message; `None` if a signature is wrong, or the batch is invalid.
-    pub(super) entries: Option<Vec<Entry>>,
+    pub(crate) entries: Option<Vec<Entry>>,
 }
 
 impl Check {
-    /// For a message without entries that came from its signer.
-    pub(super) fn of(core: &Core, signed: Signed) -> Self {
-        let (key, signer, quorum) = (core.key, Arc::clone(&core.signer), core.quorum());
-        Self { key, from: signed.by, signer, quorum, signed, packed: Bytes::new(), frame_bytes: 0 }
-    }
-
     /// Does it.
     pub fn run(self) -> Checked {
         Checked { entries: self.entries(), check: self }
@@ -76,7 +72,7 @@ pub(crate) struct Lent {
 
 impl Lent {
     /// Whether another thread gets this check. Then it must come [back](Self::returned).
-    pub(super) fn takes(&mut self, check: &Check) -> bool {
+    pub(crate) fn takes(&mut self, check: &Check) -> bool {
         if !self.has_threads {
             return false;
         }
@@ -91,5 +87,32 @@ impl Lent {
     pub(crate) fn returned(&mut self, check: &Check) {
         let bytes = self.bytes.entry(check.from).or_default();
         *bytes = bytes.saturating_sub(MESSAGE_BYTES + check.frame_bytes);
+    }
+}
+
+/// Verifies the signatures of a message and of the certificates in it: the core relies on that. A
+/// certificate needs valid signatures of `quorum` members; invalid ones beside them are ignored.
+pub(crate) fn is_proved(signer: &Signer, quorum: usize, signed: &Signed) -> bool {
+    let Signed { by, message, signature, lock: votes, changes: signatures } = signed;
+    let is_locked = |lock: Certificate| {
+        let prepare = Message::Prepare { view: lock.view, at: lock.at };
+        let first = epoch::first(signer.epoch().number, signer.base);
+        lock == first.lock || signer.count(&Statement::of(&prepare), votes) >= quorum
+    };
+    if !signer.has_signed(*by, &Statement::of(message), signature) {
+        return false;
+    }
+    match message {
+        Message::ViewChange { lock, .. } => is_locked(*lock),
+        Message::NewView { view, changes } => {
+            let is_signed = |(change, signature): (&Change, &Signature)| {
+                signer.has_signed(change.by, &Statement::change(view.0, change.lock), signature)
+            };
+            changes.len() == signatures.len()
+                && changes.iter().zip(signatures).all(is_signed)
+                // The view begins at the highest lock; the others change nothing.
+                && changes.iter().map(|change| change.lock).max().is_some_and(is_locked)
+        }
+        _ => true,
     }
 }

@@ -1,9 +1,10 @@
-//! The calls by which Raft's driver leaves NuRaft's special cases to this module.
+//! NuRaft's special cases in Raft's driver: messages that travel by the [legacy](crate::legacy)
+//! header.
 
-use super::answer_order::is_legacy_round;
+use super::core::Core;
 use crate::{
     context::{Context, PeerNodes},
-    raft::core::Core,
+    legacy::answer_order::is_legacy_round,
 };
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
@@ -20,7 +21,7 @@ use roadstead_spec::{
 };
 
 /// What every version 0 answer says about the log.
-pub(super) fn standing(core: &Core, receives_snapshot: bool) -> Standing {
+pub(crate) fn standing(core: &Core, receives_snapshot: bool) -> Standing {
     Standing { last: core.state.log.last(), receives_snapshot }
 }
 
@@ -33,7 +34,7 @@ pub(crate) fn answer(
     message: &Message,
 ) -> bool {
     core.group == GroupId::DEFAULT
-        && !peers.legacy.answering.is_empty()
+        && peers.legacy.is_asked()
         && peers.legacy.answer(to, message, standing(core, receives_snapshot))
 }
 
@@ -69,7 +70,7 @@ pub(crate) fn send<'a>(
             | Message::AppendEntries { .. }
             | Message::ReadIndex { .. }
     );
-    if let Some(asking) = ctx.peers.legacy.asking.get_mut(&to).filter(|_| is_request) {
+    if let Some(asking) = ctx.peers.legacy.asking(to).filter(|_| is_request) {
         let ends = Ends::nodes(ctx.options.node, to);
         asking.ask(ctx.now, |out| Asked::encode(ends, message, commit, payloads, out));
     }
@@ -77,7 +78,7 @@ pub(crate) fn send<'a>(
 
 /// Sends a chunk of a snapshot. It names the voters, with their addresses as far as they are known.
 pub(crate) fn send_chunk(ctx: &mut Context, core: &Core, to: NodeId, chunk: &SnapshotChunk<'_>) {
-    let Some(asking) = ctx.peers.legacy.asking.get_mut(&to) else { return };
+    let Some(asking) = ctx.peers.legacy.asking(to) else { return };
     let server = |member: NodeId| {
         let address = ctx.options.addresses.get(&member).map_or("", String::as_str);
         let endpoint = NulFree::new(address.as_bytes()).unwrap_or_default();
@@ -93,7 +94,7 @@ pub(crate) fn send_chunk(ctx: &mut Context, core: &Core, to: NodeId, chunk: &Sna
 pub(crate) fn probe_snapshot(ctx: &mut Context, core: &Core, to: NodeId, at: EntryId) {
     if ctx.peers.legacy.carries(core.group, to)
         && let Some(probe) = snapshot_probe(&core.state, at)
-        && let Some(asking) = ctx.peers.legacy.asking.get_mut(&to)
+        && let Some(asking) = ctx.peers.legacy.asking(to)
     {
         asking.outdate();
         send(ctx, to, &probe, core.state.commit, []);
@@ -116,7 +117,7 @@ pub(crate) fn forward(
     )?;
     let ends = Ends::nodes(ctx.options.node, to);
     let encode = |out: &mut Vec<u8>| Asked::encode_write(ends, number, command, out);
-    if ctx.peers.legacy.asking.get_mut(&to).is_some_and(|asking| asking.ask(ctx.now, encode)) {
+    if ctx.peers.legacy.asking(to).is_some_and(|asking| asking.ask(ctx.now, encode)) {
         return Ok(lane);
     }
     Err("too many pending requests on the connection to the leader, which uses the legacy header")

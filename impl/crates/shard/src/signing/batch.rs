@@ -22,11 +22,11 @@ use roadstead_spec::{
 use roadstead_store::{EntryKind, entry::Entry};
 
 /// Entries of a batch at most.
-pub(super) const BATCH_ENTRIES_MAX: usize = 4_096;
+pub(crate) const BATCH_ENTRIES_MAX: usize = 4_096;
 
 /// Whether a batch between these indices is too short for a command. A full disk still takes it,
 /// since it may be the checkpoint that lets the log be compacted.
-pub(super) fn is_without_commands(after: Index, end: Index) -> bool {
+pub(crate) fn is_without_commands(after: Index, end: Index) -> bool {
     end.0.saturating_sub(after.0) <= 2
 }
 
@@ -52,7 +52,7 @@ pub fn unpack(packed: &Bytes) -> Result<Vec<Entry>, BodyError> {
 }
 
 /// Bytes that entries take when they are packed.
-pub(super) fn bytes_of(entries: &[Entry]) -> usize {
+pub(crate) fn bytes_of(entries: &[Entry]) -> usize {
     entries.iter().map(|entry| packed_bytes(entry.payload.len())).sum()
 }
 
@@ -84,7 +84,7 @@ pub fn bundle(
 }
 
 /// The header of a bundle, if this entry is one.
-pub(super) fn header(entry: &Entry) -> Option<Bundle> {
+pub(crate) fn header(entry: &Entry) -> Option<Bundle> {
     (entry.kind == EntryKind::Bundle).then(|| Bundle::from_payload(&entry.payload).ok())?
 }
 
@@ -98,17 +98,17 @@ fn first_bundle(entries: &[Entry]) -> Option<(Bundle, &[Entry], &[Entry])> {
 }
 
 /// Header and commands of each bundle.
-pub(super) fn bundles(entries: &[Entry]) -> impl Iterator<Item = (Bundle, &[Entry])> {
+pub(crate) fn bundles(entries: &[Entry]) -> impl Iterator<Item = (Bundle, &[Entry])> {
     (0..entries.len()).filter_map(|at| first_bundle(&entries[at..])).map(|it| (it.0, it.1))
 }
 
 /// The change of the members, if this entry is one.
-pub(super) fn change(entry: &Entry) -> Option<Resolution> {
+pub(crate) fn change(entry: &Entry) -> Option<Resolution> {
     (entry.kind == EntryKind::Config).then(|| Resolution::from_payload(&entry.payload))?
 }
 
 /// The header, if these entries are exactly one bundle and its node has signed it.
-pub(super) fn check_bundle(signer: &Signer, entries: &[Entry]) -> Option<Bundle> {
+pub(crate) fn check_bundle(signer: &Signer, entries: &[Entry]) -> Option<Bundle> {
     let (header, commands, rest) = first_bundle(entries)?;
     let statement = Statement::bundle(header.boot, header.number, digest_of(commands));
     (rest.is_empty() && signer.has_signed(header.by, &statement, &header.signature))
@@ -124,14 +124,14 @@ pub fn batch(prev: Position, view: View, bundles: Vec<Entry>) -> Vec<Entry> {
 }
 
 /// A batch that orders a checkpoint.
-pub(super) fn checkpoint(prev: Position, view: View) -> Vec<Entry> {
+pub(crate) fn checkpoint(prev: Position, view: View) -> Vec<Entry> {
     let payload = Bytes::new();
     batch(prev, view, vec![Entry { term: view, kind: EntryKind::Checkpoint, payload }])
 }
 
 /// Whether this is a batch that follows `prev`, and every bundle in it was signed by its node.
 /// The signature of the proposal serves for those of the `primary`.
-pub(super) fn is_batch(
+pub(crate) fn is_batch(
     signer: &Signer,
     primary: NodeId,
     prev: Position,
@@ -163,7 +163,7 @@ pub(super) fn is_batch(
 }
 
 /// The digest of the log before a batch, as its first entry names it.
-pub(super) fn link(entry: &Entry) -> Option<ChainDigest> {
+pub(crate) fn link(entry: &Entry) -> Option<ChainDigest> {
     let digest = <[u8; 32]>::try_from(&entry.payload[..]).ok()?;
     (entry.kind == EntryKind::Batch).then_some(ChainDigest(digest))
 }
@@ -171,7 +171,7 @@ pub(super) fn link(entry: &Entry) -> Option<ChainDigest> {
 /// How many of these entries, which begin where a bundle may begin, go to the state machine in one
 /// job. It gets whole bundles only, since it must know whether they were executed before. A job
 /// ends at a checkpoint, since the state there is hashed.
-pub(super) fn whole(entries: &[Entry]) -> usize {
+pub(crate) fn whole(entries: &[Entry]) -> usize {
     let mut rest = entries;
     loop {
         rest = match (rest.first(), first_bundle(rest)) {
