@@ -2,7 +2,7 @@
 //! Otherwise only nodes may attribute a command to a certificate's user. The node cannot add the
 //! name itself: clients of PBFT groups sign their commands.
 
-use super::{Shard, io::ReplyTo};
+use crate::io::ReplyTo;
 use bytes::Bytes;
 use roadstead_base::frame::ConnId;
 use std::collections::BTreeMap;
@@ -18,15 +18,11 @@ impl Certified {
         self.0.get(&conn).is_some_and(|start| command.starts_with(start))
     }
 
-    pub(super) fn gone(&mut self, conn: ConnId) {
-        self.0.remove(&conn);
+    pub(crate) fn insert(&mut self, conn: ConnId, prefix: impl FnOnce() -> Bytes) {
+        self.0.entry(conn).or_insert_with(prefix);
     }
-}
 
-impl Shard {
-    /// The client on this connection has shown a certificate. `prefix` gives the first bytes of the
-    /// commands that name its user.
-    pub fn certify(&mut self, conn: ConnId, prefix: impl FnOnce() -> Bytes) {
-        self.ctx.requests.certified.0.entry(conn).or_insert_with(prefix);
+    pub(crate) fn gone(&mut self, conn: ConnId) {
+        self.0.remove(&conn);
     }
 }

@@ -1,19 +1,21 @@
 //! Decides when the state database is synced, and compacts the logs behind what is then durable.
 
-use crate::{Shard, io::Lifecycle, pace::LOOKS_MAX, slot::Phase, timers::Millis};
+use crate::{
+    context::Context, groups::Groups, io::Lifecycle, log_budget::LogBudget, pace::LOOKS_MAX,
+    timers::Millis,
+};
 use roadstead_applier::{GroupKey, Job};
-use roadstead_base::response::Rejection;
-use roadstead_spec::{EntryId, GroupId};
+use roadstead_spec::EntryId;
 use roadstead_store::prefix::Local;
 
 /// What is asked of checkpoints, and how the last one stands.
 #[derive(Debug, Default)]
-pub(super) struct Checkpoint {
+pub(crate) struct Checkpoint {
     running: bool,
     /// Some group's log is long enough, or somebody asked.
-    pub(super) wanted: bool,
+    pub(crate) wanted: bool,
     /// Entries were applied since the last one began.
-    pub(super) applied: bool,
+    pub(crate) applied: bool,
     last: Millis,
     /// Groups whose log is to be compacted whatever its length: at the next one, and at the one
     /// that runs.
@@ -23,75 +25,61 @@ pub(super) struct Checkpoint {
     next_place: usize,
 }
 
-impl Shard {
-    /// Makes the next checkpoint compact this group's log whatever its length.
-    /// [`Lifecycle::SnapshotTaken`] tells when that is done, unless the group fails or is removed
-    /// before.
-    ///
-    /// # Errors
-    /// When the group does not run here.
-    pub fn take_snapshot(&mut self, group: GroupId) -> Result<(), Rejection> {
-        let &local =
-            self.registry.route_any(group, self.ctx.now.0).map_err(|_| Rejection::NoSuchGroup)?;
-        if let Some(Some(slot)) = self.slots.get(local.0 as usize)
-            && !matches!(slot.phase, Phase::Running(_))
-        {
-            return Err(slot.rejection());
-        }
-        self.checkpoint.asked.push(local);
-        self.checkpoint.wanted = true;
-        Ok(())
+impl Checkpoint {
+    /// Has the next one compact a group's log whatever its length.
+    pub(crate) fn force(&mut self, local: Local) {
+        self.asked.push(local);
+        self.wanted = true;
     }
 
-    /// The states of all groups together have shrunk to so many bytes: the logs follow.
-    pub fn state_shrank(&mut self, now: Millis, bytes: u64) {
-        self.ctx.space.state_shrank(now, bytes);
-        self.check_all_sleepers();
-        self.checkpoint.wanted = true;
-    }
-
-    pub(super) fn maybe_checkpoint(&mut self) {
-        let interval = self.ctx.options.timers.state_sync.as_millis() as u64;
-        let due = self.checkpoint.applied && self.ctx.now.since(self.checkpoint.last) >= interval;
+    pub(crate) fn poll(&mut self, ctx: &mut Context, log_budget: &LogBudget) {
+        let interval = ctx.options.timers.state_sync.as_millis() as u64;
+        let due = self.applied && ctx.now.since(self.last) >= interval;
         // A small disk can fill up within the interval.
-        let has_grown = self.ctx.space.unsynced_log_bytes > self.log_budget.disk_max;
-        if !self.checkpoint.running && (self.checkpoint.wanted || due || has_grown) {
-            self.ctx.space.unsynced_log_bytes = 0;
-            self.checkpoint = Checkpoint {
+        let has_grown = ctx.space.unsynced_log_bytes > log_budget.disk_max;
+        if !self.running && (self.wanted || due || has_grown) {
+            ctx.space.unsynced_log_bytes = 0;
+            *self = Self {
                 running: true,
-                last: self.ctx.now,
-                forced: std::mem::take(&mut self.checkpoint.asked),
-                next_place: self.checkpoint.next_place,
-                ..Checkpoint::default()
+                last: ctx.now,
+                forced: std::mem::take(&mut self.asked),
+                next_place: self.next_place,
+                ..Self::default()
             };
-            self.ctx.out.jobs.push(Job::Checkpoint);
+            ctx.out.jobs.push(Job::Checkpoint);
         }
     }
 
-    pub(super) fn checkpointed(&mut self, durable: Vec<(GroupKey, EntryId)>) {
-        self.checkpoint.running = false;
+    pub(crate) fn on_done(
+        &mut self,
+        ctx: &mut Context,
+        groups: &mut Groups,
+        log_budget: &mut LogBudget,
+        durable: Vec<(GroupKey, EntryId)>,
+    ) {
+        self.running = false;
         for (key, at) in durable {
-            if self.is_current(key.local, key.incarnation) {
-                self.with(key.local, |replica, ctx| {
+            if groups.is_current(key.local, key.incarnation) {
+                groups.with(ctx, key.local, |replica, ctx| {
                     replica.state_durable(at);
                     replica.compact_if_long(ctx);
                 });
-                self.measure_log(key.local);
+                log_budget.measure(groups, key.local);
             }
         }
         // The applier tells of groups that moved; of the others everything was durable before, and
         // may be too long for a disk that runs full now.
-        let (places, next) = self.places_from(self.checkpoint.next_place, LOOKS_MAX);
-        self.checkpoint.next_place = next;
+        let (places, next) = groups.places_from(self.next_place, LOOKS_MAX);
+        self.next_place = next;
         for place in places {
-            self.with(Local(place as u32), |replica, ctx| replica.compact_if_long(ctx));
-            self.measure_log(Local(place as u32));
+            groups.with(ctx, Local(place as u32), |replica, ctx| replica.compact_if_long(ctx));
+            log_budget.measure(groups, Local(place as u32));
         }
-        self.enforce_log_budget();
-        for local in std::mem::take(&mut self.checkpoint.forced) {
-            let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
+        log_budget.enforce(ctx, groups);
+        for local in std::mem::take(&mut self.forced) {
+            let slot = groups.slot_at(local);
             let Some(group) = slot.map(|slot| slot.record.group) else { continue };
-            self.with(local, |replica, ctx| {
+            groups.with(ctx, local, |replica, ctx| {
                 let through = replica.take_snapshot(ctx);
                 ctx.out.lifecycle.push(Lifecycle::SnapshotTaken(group, through));
             });

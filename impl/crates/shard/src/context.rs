@@ -112,19 +112,22 @@ impl Context {
         }
     }
 
-    /// The configured election timeout.
     pub(crate) fn election_ms(&self) -> u64 {
-        self.options.timers.election_timeout.as_millis() as u64
+        self.options.election_ms()
+    }
+
+    pub(crate) fn heartbeat_ms(&self) -> u64 {
+        self.options.heartbeat_ms()
+    }
+
+    /// See [`Space::log_bytes_kept`].
+    pub(crate) fn log_bytes_kept(&self) -> u64 {
+        self.space.log_bytes_kept(self.now, &self.options.limits)
     }
 
     /// The shortest silence after which a leader may be gone.
     pub(crate) fn shortest_wait(&self) -> u64 {
         self.election_ms() + self.leadership.pace.extra_wait()
-    }
-
-    /// The configured heartbeat interval.
-    pub(crate) fn heartbeat_ms(&self) -> u64 {
-        self.options.timers.heartbeat.as_millis() as u64
     }
 
     /// How long something has lasted that began at `since`, for [`Latencies`].

@@ -4,10 +4,7 @@
 //!
 //! The node's own reads pass: they describe the replica, or save it when no quorum is left.
 
-use crate::{
-    Shard,
-    io::{Operation, Origin, Request},
-};
+use crate::io::{Operation, Origin, Request};
 use roadstead_spec::{Index, wire::body::Consistency};
 use roadstead_store::prefix::Local;
 use std::collections::BTreeMap;
@@ -17,6 +14,14 @@ use std::collections::BTreeMap;
 pub(crate) struct Crashed(BTreeMap<Local, Option<Index>>);
 
 impl Crashed {
+    pub(crate) fn new(replicas: impl IntoIterator<Item = Local>) -> Self {
+        Self(replicas.into_iter().map(|it| (it, None)).collect())
+    }
+
+    pub(crate) fn replicas(&self) -> impl Iterator<Item = Local> {
+        self.0.keys().copied()
+    }
+
     /// Forgets a replica once the applier, which has entries through `given`, has its floor.
     pub(crate) fn update(&mut self, local: Local, given: Index, floor: impl Fn() -> Option<Index>) {
         let Some(known) = self.0.get_mut(&local) else { return };
@@ -34,22 +39,5 @@ impl Crashed {
         {
             *consistency = Consistency::Linearizable;
         }
-    }
-}
-
-impl Shard {
-    /// Names the replicas that may have gone back in time, before they are opened.
-    pub fn set_crashed(&mut self, replicas: impl IntoIterator<Item = Local>) {
-        self.ctx.requests.crashed = Crashed(replicas.into_iter().map(|it| (it, None)).collect());
-    }
-
-    /// The replicas that lack something that they have acknowledged or served, or may do so.
-    pub fn behind_their_clients(&mut self) -> Vec<Local> {
-        let requests = &self.ctx.requests;
-        let acknowledging = self.slots.iter_mut().flatten().filter_map(|slot| {
-            let floor = slot.running()?.member_mut().intake().floor(requests, Index(0));
-            (floor > Index(0)).then_some(slot.key.local)
-        });
-        acknowledging.chain(requests.crashed.0.keys().copied()).collect()
     }
 }

@@ -5,28 +5,17 @@
 //! slower, the node times its own writes against what the others took. So one slow sync moves only
 //! the groups that waited for it, and nothing moves while all disks are slow.
 
-use crate::{
-    Shard,
-    context::Context,
-    pace::LOOKS_MAX,
-    slot::{Phase, Running},
-    slowness::Times,
-    timers::Millis,
-};
-use roadstead_spec::{outbox::Ticket, priority::Backoff};
-use roadstead_store::{Completion, Local, space::Room};
-use std::collections::BTreeMap;
+use crate::{options::ShardOptions, timers::Millis};
+use roadstead_spec::outbox::Ticket;
+use roadstead_store::{Completion, Local, Submission};
 
+/// How many times as long as the others a slow disk takes. A write may have to wait for the sync
+/// before its own, so two equal disks differ by up to a factor of two.
+const FACTOR: u64 = 4;
 /// Election timeouts that slow writes in a row must have taken.
 const SLOW_TIMEOUTS: u64 = 2;
 /// Election timeouts for which a comparison holds. The other disks may have slowed down since.
 const COMPARISON_TIMEOUTS: u64 = 30;
-/// Election timeouts before a group is given up again, at first. An attempt may stop writes for one.
-const RETRY_TIMEOUTS: u64 = 4;
-/// How long the disk must have been full. Compacting the logs may free it.
-const FULL_MS: u64 = 2_000;
-/// Groups that a node gives up with one tick. Each costs the other nodes an election.
-pub(crate) const RESIGNATIONS_MAX: usize = 40;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -37,9 +26,6 @@ pub(crate) struct Disk {
     silent_ticks: u64,
     suspicion: Option<Suspicion>,
     is_slow: bool,
-    /// Where the pass over the groups goes on.
-    next_place: usize,
-    retries: BTreeMap<Local, Backoff>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -56,48 +42,65 @@ impl Disk {
     pub(crate) const fn is_slow(&self) -> bool {
         self.is_slow
     }
-}
 
-impl Context {
+    /// Once per tick. The store drops the writes of a group that is gone, so `runs` must say
+    /// whether the group of a write still does.
+    pub(crate) fn tick(
+        &mut self,
+        now: Millis,
+        options: &ShardOptions,
+        runs: impl FnOnce(Completion) -> bool,
+    ) {
+        self.timed.take_if(|(write, _)| !runs(*write));
+        self.silent_ticks = if self.timed.is_some() { self.silent_ticks + 1 } else { 0 };
+        self.assess(now, options);
+    }
+
     /// A group has waited for this disk much longer than the `others_ms` that a quorum took.
-    pub(crate) fn suspect_disk(&mut self, others_ms: u64) {
-        let until = self.now.plus(COMPARISON_TIMEOUTS * self.election_ms());
-        let lost_ms = self.disk.suspicion.map_or(0, |it| it.lost_ms);
-        self.disk.suspicion = Some(Suspicion { others_ms, until, lost_ms });
+    pub(crate) fn suspect(&mut self, now: Millis, options: &ShardOptions, others_ms: u64) {
+        let until = now.plus(COMPARISON_TIMEOUTS * options.election_ms());
+        let lost_ms = self.suspicion.map_or(0, |it| it.lost_ms);
+        self.suspicion = Some(Suspicion { others_ms, until, lost_ms });
     }
 
     /// At the end of a turn. One write is timed at a time.
-    pub(crate) fn time_a_write(&mut self) {
-        if self.disk.timed.is_none() {
-            let write = self.out.submissions.iter().find(|it| it.ticket != Ticket::NONE.0);
-            self.disk.timed = write.map(|it| (it.completion(), self.now));
+    pub(crate) fn time_a_write(&mut self, now: Millis, submissions: &[Submission]) {
+        if self.timed.is_none() {
+            let write = submissions.iter().find(|it| it.ticket != Ticket::NONE.0);
+            self.timed = write.map(|it| (it.completion(), now));
         }
     }
 
     /// One quick write ends the suspicion.
-    pub(crate) fn write_completed(&mut self, local: Local, ticket: u64) {
-        self.disk.silent_ticks = 0;
-        if self.disk.timed.is_some_and(|(it, _)| it.local == local && it.ticket <= ticket) {
-            self.disk.suspicion = self.suspicion_with_timed_write();
-            self.disk.timed = None;
-            self.assess_disk();
+    pub(crate) fn on_completion(
+        &mut self,
+        now: Millis,
+        options: &ShardOptions,
+        local: Local,
+        ticket: u64,
+    ) {
+        self.silent_ticks = 0;
+        if self.timed.is_some_and(|(it, _)| it.local == local && it.ticket <= ticket) {
+            self.suspicion = self.suspicion_with_timed_write(now, options);
+            self.timed = None;
+            self.assess(now, options);
         }
     }
 
     /// `None` unless that write has been slow, too.
-    fn suspicion_with_timed_write(&self) -> Option<Suspicion> {
-        let (it, (_, since)) = self.disk.suspicion.zip(self.disk.timed)?;
-        let times = Times { own_ms: self.now.since(since), others_ms: it.others_ms };
-        times.is_slow(self).then_some(Suspicion { lost_ms: it.lost_ms + times.own_ms, ..it })
+    fn suspicion_with_timed_write(&self, now: Millis, options: &ShardOptions) -> Option<Suspicion> {
+        let (it, (_, since)) = self.suspicion.zip(self.timed)?;
+        let times = Times { own_ms: now.since(since), others_ms: it.others_ms };
+        times.is_slow(options).then_some(Suspicion { lost_ms: it.lost_ms + times.own_ms, ..it })
     }
 
-    fn assess_disk(&mut self) {
-        self.disk.suspicion.take_if(|it| it.until <= self.now);
-        let stall_ms = self.options.timers.disk_stall.as_millis() as u64;
-        let suspicion = self.suspicion_with_timed_write().or(self.disk.suspicion);
-        let is_slow = self.disk.silent_ticks * self.heartbeat_ms() > stall_ms
-            || suspicion.is_some_and(|it| it.lost_ms >= SLOW_TIMEOUTS * self.election_ms());
-        match (std::mem::replace(&mut self.disk.is_slow, is_slow), is_slow) {
+    fn assess(&mut self, now: Millis, options: &ShardOptions) {
+        self.suspicion.take_if(|it| it.until <= now);
+        let stall_ms = options.timers.disk_stall.as_millis() as u64;
+        let suspicion = self.suspicion_with_timed_write(now, options).or(self.suspicion);
+        let is_slow = self.silent_ticks * options.heartbeat_ms() > stall_ms
+            || suspicion.is_some_and(|it| it.lost_ms >= SLOW_TIMEOUTS * options.election_ms());
+        match (std::mem::replace(&mut self.is_slow, is_slow), is_slow) {
             (false, true) => tracing::warn!(
                 "the disk is slow or stalled; transferring leadership of all groups to other \
                  nodes"
@@ -110,55 +113,15 @@ impl Context {
     }
 }
 
-impl Shard {
-    /// Whether the disk is slow or stalled.
-    pub const fn has_slow_disk(&self) -> bool {
-        self.ctx.disk.is_slow
-    }
+/// How long one write took, or has taken so far.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Times {
+    pub(crate) own_ms: u64,
+    pub(crate) others_ms: u64,
+}
 
-    /// Once per tick.
-    pub(super) fn tick_disk(&mut self) {
-        // The store drops the writes of a group that is gone.
-        if let Some((Completion { local, incarnation, .. }, _)) = self.ctx.disk.timed {
-            let runs = self.slot_at(local).is_some_and(|it| matches!(it.phase, Phase::Running(_)));
-            if !runs || !self.is_current(local, incarnation) {
-                self.ctx.disk.timed = None;
-            }
-        }
-        let disk = &mut self.ctx.disk;
-        disk.silent_ticks = if disk.timed.is_some() { disk.silent_ticks + 1 } else { 0 };
-        self.ctx.assess_disk();
-        self.ctx.report_if_full();
-        let (space, now) = (&self.ctx.space, self.ctx.now);
-        let is_full = space.room() == Room::Full && space.is_short_for(now, FULL_MS);
-        if self.ctx.disk.is_slow || is_full {
-            self.resign_some();
-        } else {
-            self.ctx.disk.retries.clear();
-        }
-    }
-
-    fn resign_some(&mut self) {
-        let (mut places, mut begun) = (self.places_from(self.ctx.disk.next_place, LOOKS_MAX).0, 0);
-        while begun < RESIGNATIONS_MAX
-            && let Some(local) = places.next().map(|place| Local(place as u32))
-        {
-            if self.ctx.disk.retries.get(&local).is_some_and(|it| !it.is_over(self.ctx.now.0)) {
-                continue;
-            }
-            self.with_running(local, |running, ctx| {
-                let resigns = match running {
-                    // On a full disk its groups are awake, and step down if others have space.
-                    Running::Raft(replica) => ctx.disk.is_slow && replica.resign(ctx),
-                    Running::Pbft(replica) => replica.resign(ctx),
-                };
-                if resigns {
-                    begun += 1;
-                    let pause = RETRY_TIMEOUTS * ctx.election_ms();
-                    ctx.disk.retries.entry(local).or_default().begin(ctx.now.0, pause);
-                }
-            });
-        }
-        self.ctx.disk.next_place = if places.start < self.slots.len() { places.start } else { 0 };
+impl Times {
+    pub(crate) fn is_slow(self, options: &ShardOptions) -> bool {
+        self.own_ms >= (FACTOR * self.others_ms).max(self.others_ms + options.heartbeat_ms())
     }
 }

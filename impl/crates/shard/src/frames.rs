@@ -1,33 +1,46 @@
-//! Routes incoming frames to their group, and decodes those of clients. A frame that is malformed
-//! or names an unknown group is only counted, and perhaps answered.
+//! Routes the frames of peers to their group, or to the part of the shard that they are for. A
+//! frame that is malformed or names an unknown group is only counted, and perhaps answered.
+
+mod legacy;
+mod members;
 
 use crate::{
-    Shard,
-    io::{Operation, Origin, ReplyTo, Request},
+    announcements::Announcements,
+    comparisons::Comparisons,
+    context::Context,
+    groups::Groups,
+    locate::Searches,
     outgoing::encoded,
-    signing::check::Checked,
-    slot::{Phase, Running},
+    requests::{Arrivals, RequestHandler},
+    shutdown::Shutdown,
+    slot::Phase,
 };
-use roadstead_base::{
-    frame::{ConnId, Frame},
-    outcome::Outcome,
-    response::{Rejection, Response},
-};
+use roadstead_base::{frame::Frame, outcome::Outcome, response::Response};
 use roadstead_spec::{
-    GroupId, Incarnation, Index, NodeId, Term,
+    Incarnation, NodeId,
     dispatch::Unroutable,
     quiet,
-    tenant::TENANT,
     trace::Dispatched,
     wire::{
         self, ExtendedHeader, Lane, MessageType, WireError,
-        body::{self, ClientRequest, Forward, ForwardResponse, NotTaken, Route},
+        body::{self, Comparison, ForwardResponse, NotTaken, Route},
     },
 };
 use roadstead_store::prefix::Local;
 
-impl Shard {
-    pub(super) fn peer_frame(&mut self, peer: NodeId, frame: Frame) {
+/// See the [module](self).
+pub(crate) struct FrameHandler<'a> {
+    pub(crate) ctx: &'a mut Context,
+    pub(crate) groups: &'a mut Groups,
+    pub(crate) arrivals: &'a mut Arrivals,
+    pub(crate) shutdown: &'a mut Shutdown,
+    pub(crate) searches: &'a mut Searches,
+    pub(crate) comparisons: &'a mut Comparisons,
+    pub(crate) announcements: &'a Announcements,
+}
+
+impl FrameHandler<'_> {
+    pub(crate) fn peer_frame(&mut self, peer: NodeId, frame: Frame) {
         let wire::Header::Extended(header) = frame.header else {
             // Version 0 frames come as inputs of their own.
             self.ctx.reports.counters.malformed += 1;
@@ -38,15 +51,15 @@ impl Shard {
             return;
         };
         if header.message_type == MessageType::Quiet {
-            return self.quiet_frame(peer, &header, &frame.body);
+            return self.groups.quiet_frame(self.ctx, peer, &header, &frame.body);
         }
         if (header.message_type, incarnation) == (MessageType::NoSpace, Incarnation(0))
             && let Ok((_, report)) = body::NoSpace::decode(&header, &frame.body)
         {
-            return self.ctx.peer_is_short(peer, report);
+            return self.ctx.space.on_report(self.ctx.now, &self.ctx.options, peer, report);
         }
         if incarnation == body::Relay::INCARNATION {
-            return self.relay_frame(peer, &header, &frame);
+            return self.requests().relay_frame(peer, &header, &frame);
         }
         if matches!(header.message_type, MessageType::NoSuchGroup | MessageType::Busy) {
             return self.not_taken(peer, &header, &frame.body);
@@ -54,16 +67,17 @@ impl Shard {
         if header.message_type == MessageType::Members {
             return self.members_frame(peer, &header, &frame.body);
         }
-        let local = match self.registry.route(header.group, incarnation, self.ctx.now.0) {
+        let local = match self.groups.registry.route(header.group, incarnation, self.ctx.now.0) {
             Ok(&local) => local,
             Err(why) => return self.unroutable(peer, &header, incarnation, why),
         };
         self.ctx.reports.counters.frames_received += 1;
         let decoded = match header.message_type {
-            MessageType::Forward => self.forward(peer, &header, &frame, local),
+            MessageType::Forward => self.requests().forward(peer, &header, &frame, local),
             MessageType::ForwardResponse => self.forward_response(&header, &frame, local),
-            MessageType::Comparison => self.comparison_frame(peer, &header, &frame.body, local),
-            _ if self.is_held(header.group) => Ok(()),
+            MessageType::Comparison => Comparison::decode(&header, &frame.body)
+                .map(|(_, it)| self.comparisons.on_message(self.ctx, self.groups, local, peer, it)),
+            _ if self.ctx.peers.held.contains_key(&header.group) => Ok(()),
             _ => self.group_frame(peer, &header, &frame, local),
         };
         if let Err(error) = decoded {
@@ -85,34 +99,25 @@ impl Shard {
         frame: &Frame,
         local: Local,
     ) -> Result<(), WireError> {
-        let resting = self.slot_at(local).filter(|slot| !slot.sleep.is_awake());
+        let resting = self.groups.slot_at(local).filter(|slot| !slot.sleep.is_awake());
         let disturbance = resting.and_then(|slot| match &slot.phase {
             Phase::Running(it) => Some(it.member().disturbance(peer, header, &frame.body)),
             _ => None,
         });
         // Before the frame: a member that has not missed its leader yet would refuse a pre-vote.
-        disturbance.into_iter().for_each(|event| self.disturb(local, event));
+        disturbance.into_iter().for_each(|event| self.groups.disturb(self.ctx, local, event));
         let mut result = Ok(());
-        self.with(local, |replica, ctx| result = replica.frame(ctx, peer, header, frame));
+        self.groups
+            .with(self.ctx, local, |replica, ctx| result = replica.frame(ctx, peer, header, frame));
         if matches!(header.message_type, MessageType::AppendEntries | MessageType::PreVote) {
             self.say_if_failed(peer, header, local);
         }
         result
     }
 
-    /// A frame's way goes on, after another thread has checked its signatures.
-    pub(super) fn checked(&mut self, checked: Checked) {
-        self.ctx.checks.returned(&checked.check);
-        self.with_running(checked.check.key.local, |running, ctx| {
-            if let Running::Pbft(replica) = running {
-                replica.on_checked(ctx, checked);
-            }
-        });
-    }
-
     /// A leader or candidate must not count on a member that is connected, but has stopped.
     fn say_if_failed(&mut self, peer: NodeId, header: &ExtendedHeader, local: Local) {
-        if let Some(Some(slot)) = self.slots.get(local.0 as usize)
+        if let Some(slot) = self.groups.slot_at(local)
             && matches!(slot.phase, Phase::Failed(_))
             && self.ctx.peers.links.contains(&peer)
         {
@@ -138,7 +143,7 @@ impl Shard {
             Unroutable::NoSuchGroup(_) => self.ctx.reports.counters.no_such_group += 1,
             Unroutable::WrongIncarnation { .. } => self.ctx.reports.counters.wrong_incarnation += 1,
         }
-        self.tell_if_superseded(peer, group, incarnation);
+        self.announcements.tell_if_superseded(self.ctx, peer, group, incarnation);
         if self.ctx.peers.links.contains(&peer) {
             let route = Route { from: self.ctx.options.node, to: peer, group, incarnation };
             let answer = NotTaken { refused: header.message_type, index: header.index };
@@ -151,36 +156,17 @@ impl Shard {
             self.ctx.reports.counters.malformed += 1;
             return;
         };
-        let Ok(&local) = self.registry.route_any(header.group, self.ctx.now.0) else { return };
-        self.disturb(local, quiet::Event::Activity);
+        let Ok(&local) = self.groups.registry.route_any(header.group, self.ctx.now.0) else {
+            return;
+        };
+        self.groups.disturb(self.ctx, local, quiet::Event::Activity);
         if header.message_type == MessageType::Busy {
-            self.with_raft(local, |replica, ctx| replica.on_refused(ctx, peer, refused));
+            self.groups
+                .with_raft(self.ctx, local, |replica, ctx| replica.on_refused(ctx, peer, refused));
         } else {
-            self.with(local, |member, _| member.absent_at(peer));
+            self.groups.with(self.ctx, local, |member, _| member.absent_at(peer));
             self.invite(peer, local);
         }
-    }
-
-    /// A member passes a write of one of its clients on to us.
-    fn forward(
-        &mut self,
-        peer: NodeId,
-        header: &ExtendedHeader,
-        frame: &Frame,
-        local: Local,
-    ) -> Result<(), WireError> {
-        let (incarnation, forward) = Forward::decode(header, &frame.body)?;
-        let Forward { origin_boot: boot, request, timeout_ms, command, numbered } = forward;
-        let operation = Operation::write(numbered, frame.body.slice_ref(command));
-        let deadline = self.ctx.now.plus(timeout_ms.into());
-        let reply = ReplyTo::Peer { node: peer, boot, request, incarnation };
-        self.request_at(
-            Origin::Client,
-            header.group,
-            local,
-            Request { operation, deadline, reply },
-        );
-        Ok(())
     }
 
     fn forward_response(
@@ -193,90 +179,13 @@ impl Shard {
         if response.origin_boot == self.ctx.options.boot {
             let outcome = Response::from_wire(response.outcome, &frame.body);
             let outcome = Outcome::from_peer(outcome, header);
-            self.leader_answered(local, response.request, outcome);
+            self.groups.leader_answered(self.ctx, local, response.request, outcome);
         }
         Ok(())
     }
 
-    /// Passes the leader's answer to a forwarded write on to its client.
-    pub(super) fn leader_answered(
-        &mut self,
-        local: Local,
-        number: u64,
-        response: impl Into<Outcome>,
-    ) {
-        let response = response.into();
-        let Some(write) = self.ctx.requests.forwarded.remove(number) else { return };
-        if let Outcome::Plain(Response::Committed { index, .. }) = response {
-            self.with_raft(local, |replica, _| replica.raise_floor(index));
-        }
-        self.ctx.reply_from(Some(write.to), write.group, write.reply, response);
-    }
-
-    pub(super) fn client_frame(&mut self, conn: ConnId, frame: Frame) {
-        let wire::Header::Extended(header) = frame.header else {
-            return self.legacy_request(conn, None, &frame);
-        };
-        let (group, reply) = (header.group, ReplyTo::Client { conn, request: header.index });
-        if header.message_type == MessageType::Discover {
-            return self.discover(reply);
-        }
-        if frame.body.is_empty() {
-            // The port leaves out what is larger than a client may send; a request has some bytes.
-            return self.ctx.reject(group, reply, Rejection::too_large(&self.ctx.options.limits));
-        }
-        let request = match ClientRequest::decode(&header, &frame.body) {
-            Ok(request) => request,
-            Err(error) => {
-                self.ctx.reports.counters.malformed += 1;
-                return self.ctx.reject(group, reply, Rejection::Malformed(error.to_string()));
-            }
-        };
-        // Not even a tenant's existence or commit index is for native clients.
-        if self.slot(group).is_some_and(|slot| slot.record.service == TENANT) {
-            return self.ctx.reject(group, reply, Rejection::NoSuchGroup);
-        }
-        let operation = match request.operation {
-            body::Operation::Write(command) => Operation::Write(frame.body.slice_ref(command)),
-            // The log of group 0 must remain one that the legacy header can carry.
-            body::Operation::Numbered(_) if group == GroupId::DEFAULT => {
-                return self.ctx.reject(group, reply, Rejection::Unnumbered);
-            }
-            body::Operation::Numbered(command) => {
-                Operation::Numbered(frame.body.slice_ref(command))
-            }
-            body::Operation::Floor => {
-                let floor = self.floor(group).unwrap_or_else(Response::Rejected);
-                return self.ctx.reply(group, reply, floor);
-            }
-            body::Operation::Epochs => {
-                let epochs = self.epochs(group);
-                return self.ctx.reply(group, reply, epochs);
-            }
-            body::Operation::Query { bytes, consistency } => {
-                Operation::Query { bytes: frame.body.slice_ref(bytes), consistency }
-            }
-        };
-        let deadline = self.ctx.now.plus(request.timeout_ms.into());
-        self.request(Origin::Client, group, Request { operation, deadline, reply });
-    }
-
-    /// Tells a client where the other nodes are.
-    fn discover(&mut self, reply: ReplyTo) {
-        let nodes = Vec::from_iter(self.ctx.options.addresses.iter().map(|(id, at)| (id.0, at)));
-        let answer = postcard::to_allocvec(&nodes).unwrap_or_default().into();
-        let response = Response::Answered { applied: Index(0), term: Term(0), answer };
-        self.ctx.reply(GroupId::DEFAULT, reply, response);
-    }
-
-    /// How far a group is committed, as this node knows it.
-    fn floor(&mut self, group: GroupId) -> Result<Response, Rejection> {
-        let local = self.registry.route_any(group, self.ctx.now.0).ok();
-        let slot = local.and_then(|local| self.slots.get_mut(local.0 as usize)?.as_mut());
-        let slot = slot.filter(|slot| !slot.is_removed()).ok_or(Rejection::NoSuchGroup)?;
-        let commit = slot.running().map(|running| running.member().extent().commit);
-        let applied = commit.ok_or_else(|| slot.rejection())?;
-        let answer = self.pbft(group).and_then(|it| postcard::to_allocvec(&it.for_clients()).ok());
-        Ok(Response::Answered { applied, term: Term(0), answer: answer.unwrap_or_default().into() })
+    fn requests(&mut self) -> RequestHandler<'_> {
+        let Self { ctx, groups, arrivals, shutdown, .. } = self;
+        RequestHandler { ctx, groups, arrivals, shutdown }
     }
 }

@@ -4,18 +4,20 @@ use crate::{
     Shard,
     io::{Input, Origin},
 };
-use roadstead_spec::{NodeId, wire::Lane};
+use roadstead_spec::wire::Lane;
 
 impl Shard {
     pub(super) fn input(&mut self, input: Input) {
         match input {
             Input::PeerFrames { peer, frames } => {
-                frames.into_iter().for_each(|frame| self.peer_frame(peer, frame))
+                frames.into_iter().for_each(|frame| self.frames().peer_frame(peer, frame))
             }
             Input::ClientFrames { conn, frames } => {
-                frames.into_iter().for_each(|frame| self.client_frame(conn, frame))
+                frames.into_iter().for_each(|frame| self.requests().client_frame(conn, frame))
             }
-            Input::Local { group, request } => self.request(Origin::Client, group, request),
+            Input::Local { group, request } => {
+                self.requests().request(Origin::Client, group, request)
+            }
             Input::Linked(linked) => {
                 // What the peer sent on the connection before this one may be lost.
                 self.ctx.peers.nodes.liveness.doubt(linked.peer);
@@ -31,20 +33,22 @@ impl Shard {
             Input::PeerUp(peer) => {
                 self.ctx.peers.links.insert(peer);
                 self.ctx.peers.nodes.liveness.doubt(peer);
-                self.announce(peer);
-                let leads = self.counts().leading > 0;
+                self.announcements.announce(&mut self.ctx, peer);
+                let leads = self.reports().counts().leading > 0;
                 self.ctx.leadership.targets.up(self.ctx.now, peer, leads);
-                self.for_each_awake(|replica, ctx| replica.reachable(ctx, peer));
+                self.groups
+                    .for_each_awake(&mut self.ctx, |replica, ctx| replica.reachable(ctx, peer));
             }
             Input::PeerDown(peer) => {
                 self.ctx.peers.links.remove(&peer);
                 self.ctx.leadership.targets.down(peer);
                 self.ctx.peers.clocks.forget(peer);
-                self.peer_down(peer);
+                self.groups.peer_down(&mut self.ctx, peer);
             }
             Input::AnswersLost(peer) => self.ctx.abandon_forwarded(|asked| asked.to == peer),
             Input::BulkDown(peer) => {
-                self.for_each_awake(|replica, ctx| replica.bulk_lost(ctx, peer));
+                self.groups
+                    .for_each_awake(&mut self.ctx, |replica, ctx| replica.bulk_lost(ctx, peer));
                 self.ctx.abandon_forwarded(|asked| asked.to == peer && asked.lane == Lane::Bulk);
             }
             Input::LegacyUp { peer, conn } => {
@@ -53,27 +57,25 @@ impl Shard {
             }
             Input::LegacyDown { peer, conn } => {
                 if self.ctx.peers.legacy.down(peer, conn) {
-                    self.peer_down(peer);
+                    self.groups.peer_down(&mut self.ctx, peer);
                 }
             }
             Input::LegacyRequests { peer, conn, frames } => {
-                frames.iter().for_each(|frame| self.legacy_request(conn, Some(peer), frame));
+                frames
+                    .iter()
+                    .for_each(|frame| self.requests().legacy_request(conn, Some(peer), frame));
             }
-            Input::LegacyAnswers { peer, conn, frames } => self.legacy_answers(peer, conn, &frames),
+            Input::LegacyAnswers { peer, conn, frames } => {
+                self.frames().legacy_answers(peer, conn, &frames)
+            }
             Input::Gone(conn) => {
                 self.ctx.requests.certified.gone(conn);
                 self.ctx.peers.legacy.gone(conn)
             }
-            Input::Durable(all) => all.into_iter().for_each(|one| self.durable(one)),
-            Input::Done(done) => done.into_iter().for_each(|done| self.done(done)),
-            Input::Checked(all) => all.into_iter().for_each(|one| self.checked(one)),
-            Input::LogRead { read, entries } => self.log_read(&read, entries),
+            Input::Durable(all) => all.into_iter().for_each(|one| self.completions().durable(one)),
+            Input::Done(done) => done.into_iter().for_each(|done| self.completions().done(done)),
+            Input::Checked(all) => all.into_iter().for_each(|one| self.completions().checked(one)),
+            Input::LogRead { read, entries } => self.completions().log_read(&read, entries),
         }
-    }
-
-    /// What was sent to `peer` may be lost.
-    pub(super) fn peer_down(&mut self, peer: NodeId) {
-        self.for_each(|replica, ctx| replica.unreachable(ctx, peer));
-        self.ctx.abandon_forwarded(|asked| asked.to == peer);
     }
 }

@@ -11,7 +11,7 @@ use crate::{
     context::{Context, Requests},
     growth::{Charges, Estimator},
     io::{Operation, ReplyTo, Request},
-    large::{LargeWrites, admit_due},
+    large::LargeWrites,
     meter::Meter,
     outage::{Outage, RENEWALS_ROOM},
     pending::{PendingQuery, PendingReads},
@@ -178,7 +178,7 @@ impl Intake {
 
     /// Rejects a query of `bytes` while the group's quota of reads is used up.
     pub(crate) fn read_backpressure(&self, ctx: &Context, bytes: usize) -> Option<Rejection> {
-        ctx.too_many_reads(self.key.local, &self.reads, bytes)
+        ctx.requests.queries.too_many_reads(&ctx.options.limits, self.key.local, &self.reads, bytes)
     }
 
     /// The last step before a request is admitted. If the state machine keeps a clock, queues the
@@ -317,7 +317,7 @@ impl Intake {
 
     /// The group could not take renewals just now.
     pub(crate) fn report_outage(&mut self, ctx: &mut Context) {
-        self.outage.report(ctx, self.key);
+        self.outage.report(&mut ctx.out, self.key);
     }
 
     /// A renewal that is refused through no fault of its client is an outage.
@@ -330,7 +330,7 @@ impl Intake {
 
     /// Moves large writes to [`Self::arrived`], as far as the group's share of the time reaches.
     pub(crate) fn admit_large(&mut self, ctx: &mut Context) {
-        admit_due(ctx, self.key.local, &mut self.large, &mut self.arrived);
+        ctx.quotas.large.admit_due(ctx.now, self.key.local, &mut self.large, &mut self.arrived);
     }
 
     /// Runs the confirmed reads whose index is at most `given`, the last one that the applier has.

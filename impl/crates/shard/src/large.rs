@@ -3,10 +3,11 @@
 //! While other groups are busy, a burst of one megabyte is admitted, and a pause follows when it is
 //! done. If no other group is busy, all large writes are admitted at once.
 //!
-//! The pause is long because a value is written four times: into journal and table, of log and of
-//! state. Only the first is over when its outcome is known; the rest falls into the pause.
+//! The pause is long because a value is written three times: to the log, and to the journal and a
+//! table of the state. Only the first is durable when its outcome is known; the rest reaches the
+//! disk in the pause.
 
-use super::{context::Context, io::Request, timers::Millis};
+use crate::{io::Request, timers::Millis};
 use roadstead_base::flow::{DutyCycle, FairQueue};
 use roadstead_spec::wire::Lane;
 use roadstead_store::prefix::Local;
@@ -137,24 +138,25 @@ impl LargeWrites {
         let busy = self.busy(now).into_iter().flatten();
         busy.filter(|(group, _)| *group != local).map(|(_, at)| at).max()
     }
-}
 
-/// Moves a group's large writes to `arrived`, as far as the burst reaches.
-pub(crate) fn admit_due(
-    ctx: &mut Context,
-    local: Local,
-    large: &mut VecDeque<Request>,
-    arrived: &mut Vec<Request>,
-) {
-    while let Some(request) = large.pop_front() {
-        ctx.quotas.large.begin(ctx.now, request.bytes());
-        arrived.push(request);
-        if !ctx.quotas.large.goes_on(ctx.now, local) {
-            break;
+    /// Moves a group's large writes to `arrived`, as far as the burst reaches.
+    pub(crate) fn admit_due(
+        &mut self,
+        now: Millis,
+        local: Local,
+        large: &mut VecDeque<Request>,
+        arrived: &mut Vec<Request>,
+    ) {
+        while let Some(request) = large.pop_front() {
+            self.begin(now, request.bytes());
+            arrived.push(request);
+            if !self.goes_on(now, local) {
+                break;
+            }
         }
-    }
-    if !large.is_empty() {
-        ctx.quotas.large.wait(local);
+        if !large.is_empty() {
+            self.wait(local);
+        }
     }
 }
 

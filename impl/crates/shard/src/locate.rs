@@ -1,7 +1,7 @@
 //! A member that cannot reach another one asks the rest of its group for the address. It may have
 //! been down when that node was added or moved.
 //!
-//! Nodes [announce](crate::lifecycle) the addresses that were set at run time. But those are
+//! Nodes [announce](crate::announcements) the addresses that were set at run time. But those are
 //! unsigned, so a node with a PBFT group ignores them, and addresses in files are not announced.
 //!
 //! - In a PBFT group, f + 1 members of the current epoch must sign the same address. Members forward
@@ -9,10 +9,7 @@
 //! - In a Raft group any member is believed, but only about a node that has no address here and is
 //!   in no PBFT group with this one.
 
-use crate::{
-    Lifecycle, Millis, Shard,
-    slot::{Phase, Running},
-};
+use crate::{context::Context, groups::Groups, io::Lifecycle, slot::Running, timers::Millis};
 use roadstead_base::settings::HostPort;
 use roadstead_spec::{
     NodeId,
@@ -44,15 +41,23 @@ struct Search {
     signed: BTreeMap<NodeId, (String, u64)>,
 }
 
-impl Shard {
+/// Asks for addresses, and answers others.
+pub(crate) struct Locator<'a> {
+    pub(crate) ctx: &'a mut Context,
+    pub(crate) groups: &'a Groups,
+    pub(crate) searches: &'a mut Searches,
+    pub(crate) addresses: &'a [(NodeId, Address)],
+}
+
+impl Locator<'_> {
     /// Once per tick. However many groups miss a node, one of them asks per election timeout.
-    pub(super) fn locate_members(&mut self) {
+    pub(crate) fn locate_members(&mut self) {
         if self.ctx.now < self.searches.due {
             return;
         }
-        let (places, next_place) = self.places_from(self.searches.next_place, CHECKS_MAX);
+        let (places, next_place) = self.groups.places_from(self.searches.next_place, CHECKS_MAX);
         let due = self.ctx.now.plus(self.ctx.election_ms());
-        self.searches = Searches { due, next_place, open: BTreeMap::new() };
+        *self.searches = Searches { due, next_place, open: BTreeMap::new() };
         for group in places.map(|place| Local(place as u32)) {
             for node in self.missing(group) {
                 let (caller, known) = (self.ctx.options.node, self.address_version(node));
@@ -66,9 +71,9 @@ impl Shard {
     }
 
     /// Responds if this node knows a newer address than the caller.
-    pub(super) fn on_locate(&mut self, group: Local, from: NodeId, request: Locate) {
+    pub(crate) fn on_locate(&mut self, group: Local, from: NodeId, request: Locate) {
         let Locate { caller, node, known } = request;
-        let Some(running) = self.running_at(group) else { return };
+        let Some(running) = self.groups.running_at(group) else { return };
         let others = running.member().others();
         let is_member = |id: &NodeId| *id == self.ctx.options.node || others.contains(id);
         let version = self.address_version(node).filter(|version| Some(*version) > known);
@@ -87,8 +92,8 @@ impl Shard {
         }
     }
 
-    pub(super) fn on_located(&mut self, group: Local, from: NodeId, located: Located) {
-        let Some(running) = self.running_at(group) else { return };
+    pub(crate) fn on_located(&mut self, group: Local, from: NodeId, located: Located) {
+        let Some(running) = self.groups.running_at(group) else { return };
         let is_valid = located.host_port.len() <= ADDRESS_BYTES_MAX
             && located.host_port.parse::<HostPort>().is_ok();
         if !is_valid || !running.member().others().contains(&from) {
@@ -110,7 +115,7 @@ impl Shard {
     /// Counts a response, and returns the version at which its address is believed.
     fn believed_version(&mut self, group: Local, located: &Located) -> Option<u64> {
         self.searches.open.get(&located.node).filter(|search| search.group == group)?;
-        let Running::Pbft(replica) = self.running_at(group)? else { return Some(0) };
+        let Running::Pbft(replica) = self.groups.running_at(group)? else { return Some(0) };
         let (signer, needed) = (replica.signer_of(located)?, replica.signers_needed());
         let signed = &mut self.searches.open.get_mut(&located.node)?.signed;
         signed.insert(signer, (located.host_port.clone(), located.version));
@@ -122,7 +127,7 @@ impl Shard {
     fn missing(&self, group: Local) -> Vec<NodeId> {
         let is_unreached =
             |node: &NodeId| *node != self.ctx.options.node && !self.ctx.peers.links.contains(node);
-        match self.running_at(group) {
+        match self.groups.running_at(group) {
             Some(Running::Raft(replica)) => replica.membership.needed(&replica.core, |it| {
                 is_unreached(it)
                     && self.address_version(*it).is_none()
@@ -139,21 +144,17 @@ impl Shard {
         set.or_else(|| self.ctx.options.addresses.contains_key(&node).then_some(0))
     }
 
-    fn running_at(&self, group: Local) -> Option<&Running> {
-        let slot = self.slot_at(group).filter(|slot| !slot.is_removed())?;
-        if let Phase::Running(running) = &slot.phase { Some(running) } else { None }
-    }
-
     /// Returns whether any member gets the request.
     fn ask_members(&mut self, group: Local, request: Locate) -> bool {
-        let mut others = self.running_at(group).map(|it| it.member().others()).unwrap_or_default();
+        let mut others =
+            self.groups.running_at(group).map(|it| it.member().others()).unwrap_or_default();
         others.retain(|to| *to != request.caller && self.ctx.peers.links.contains(to));
         others.iter().for_each(|to| self.send_in(group, *to, &Members::Locate(request)));
         !others.is_empty()
     }
 
     fn send_in(&mut self, group: Local, to: NodeId, message: &Members) {
-        if let Some(slot) = self.slot_at(group) {
+        if let Some(slot) = self.groups.slot_at(group) {
             let (group, incarnation) = (slot.record.group, slot.key.incarnation);
             let route = Route { from: self.ctx.options.node, to, group, incarnation };
             self.ctx.send_members(&route, message);

@@ -10,7 +10,7 @@
 //! way to catch up. So the *surplus*, which is what a log has beyond a part of its group's state,
 //! has a much smaller budget.
 
-use crate::{Shard, member::Length, slot::Phase, timers::Millis};
+use crate::{context::Context, groups::Groups, member::Length, slot::Phase, timers::Millis};
 use roadstead_base::{env::batch_size, settings::Limits};
 use roadstead_store::prefix::Local;
 
@@ -75,41 +75,38 @@ impl LogBudget {
         };
         (0..).zip(logs()).filter_map(too_long).collect()
     }
-}
 
-impl Shard {
-    /// The disk has so many bytes in all; 0 if that is unknown.
-    pub const fn set_disk_size(&mut self, bytes: u64) {
-        self.log_budget.disk_max = if bytes == 0 { u64::MAX } else { bytes / DISK_PART };
+    pub(crate) const fn set_disk_size(&mut self, bytes: u64) {
+        self.disk_max = if bytes == 0 { u64::MAX } else { bytes / DISK_PART };
     }
 
-    pub(super) fn measure_log(&mut self, local: Local) {
-        let measured = self.slot_at(local).and_then(|slot| {
+    pub(crate) fn measure(&mut self, groups: &Groups, local: Local) {
+        let measured = groups.slot_at(local).and_then(|slot| {
             let Phase::Running(running) = &slot.phase else { return None };
             let state_bytes = slot.size.as_ref().map_or(u64::MAX, |it| it.bytes());
             Some(Measured { length: running.member().log_length(), state_bytes })
         });
-        self.log_budget.logs.resize(self.slots.len(), Measured::default());
-        if let Some(known) = self.log_budget.logs.get_mut(local.0 as usize) {
+        self.logs.resize(groups.places(), Measured::default());
+        if let Some(known) = self.logs.get_mut(local.0 as usize) {
             *known = measured.unwrap_or_default();
         }
     }
 
     /// After each sync of the state.
-    pub(super) fn enforce_log_budget(&mut self) {
-        self.log_budget.enforced = self.ctx.now;
-        for (local, kept) in self.log_budget.excess(self.ctx.space.is_short()) {
-            self.with(local, |replica, ctx| replica.compact_to(ctx, kept));
-            self.measure_log(local);
+    pub(crate) fn enforce(&mut self, ctx: &mut Context, groups: &mut Groups) {
+        self.enforced = ctx.now;
+        for (local, kept) in self.excess(ctx.space.is_short()) {
+            groups.with(ctx, local, |replica, ctx| replica.compact_to(ctx, kept));
+            self.measure(groups, local);
         }
     }
 
     /// An idle node does not sync, but its disk can run full, and a PBFT checkpoint can become
     /// stable after the last sync.
-    pub(super) fn tick_log_budget(&mut self) {
-        let interval = self.ctx.options.timers.state_sync.as_millis() as u64;
-        if self.ctx.now.since(self.log_budget.enforced) >= interval {
-            self.enforce_log_budget();
+    pub(crate) fn tick(&mut self, ctx: &mut Context, groups: &mut Groups) {
+        let interval = ctx.options.timers.state_sync.as_millis() as u64;
+        if ctx.now.since(self.enforced) >= interval {
+            self.enforce(ctx, groups);
         }
     }
 }

@@ -23,3 +23,15 @@ pub struct ShardOptions {
     /// last of it.
     pub traced: bool,
 }
+
+impl ShardOptions {
+    /// The configured election timeout.
+    pub(crate) fn election_ms(&self) -> u64 {
+        self.timers.election_timeout.as_millis() as u64
+    }
+
+    /// The configured heartbeat interval.
+    pub(crate) fn heartbeat_ms(&self) -> u64 {
+        self.timers.heartbeat.as_millis() as u64
+    }
+}

@@ -3,7 +3,7 @@
 //! A machine sees that time passes, but not whether its group took writes meanwhile. So the leader
 //! tells it of each outage. Proposals that the machine has made before it knew are dropped.
 
-use crate::context::Context;
+use crate::io::Outputs;
 use roadstead_applier::{GroupKey, Work};
 use roadstead_base::flow::Usage;
 
@@ -19,9 +19,9 @@ pub(crate) struct Outage {
 
 impl Outage {
     /// The group could not take a renewal just now.
-    pub(crate) fn report(&mut self, ctx: &mut Context, key: GroupKey) {
+    pub(crate) fn report(&mut self, out: &mut Outputs, key: GroupKey) {
         if !std::mem::replace(&mut self.is_under_way, true) {
-            ctx.out.job(key, Work::Outage);
+            out.job(key, Work::Outage);
         }
     }
 

@@ -9,7 +9,13 @@
 //! Requests that were rejected during a transfer come again after a pause, so the node serves for a
 //! moment longer than it leads.
 
-use super::{Shard, raft::leadership, timers::Millis};
+use crate::{
+    context::Context,
+    groups::Groups,
+    raft::leadership,
+    slot::{self, Slot},
+    timers::Millis,
+};
 use std::{collections::BTreeSet, time::Duration};
 
 /// Transfers that begin with one poll. Each costs every disk a write, and all of one poll share a
@@ -26,9 +32,15 @@ const REFUSING_POLLS_MAX: u32 = 200;
 /// A node that nobody has asked for this long ends at once.
 const UNUSED_MS: u64 = 1_000;
 
-/// The phase of a shutdown.
+/// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) enum Shutdown {
+pub(crate) struct Shutdown {
+    phase: Phase,
+    clients: Clients,
+}
+
+#[derive(Debug, Default)]
+enum Phase {
     /// It goes on.
     #[default]
     No,
@@ -47,7 +59,7 @@ pub(super) enum Shutdown {
 
 /// Whether clients ask this node for something.
 #[derive(Debug, Default)]
-pub(super) struct Clients {
+struct Clients {
     asked_at: Millis,
     /// Polls since then.
     polls: u32,
@@ -56,7 +68,7 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub(super) fn asked(&mut self, now: Millis) {
+    fn asked(&mut self, now: Millis) {
         (self.asked_at, self.polls) = (now, 0);
     }
 
@@ -65,63 +77,65 @@ impl Clients {
     }
 }
 
-impl Shard {
-    /// The node is about to end: it transfers the groups that it leads, for at most `timeout`, and
-    /// then refuses requests. What has begun goes on.
-    pub fn end(&mut self, now: Millis, timeout: Duration) {
-        self.ctx.now = now;
-        self.ctx.leadership.is_stopping = true;
-        if let Shutdown::No = self.shutdown {
+impl Shutdown {
+    /// See [`crate::Shard::end`].
+    pub(crate) fn begin(&mut self, ctx: &mut Context, timeout: Duration) {
+        let now = ctx.now;
+        ctx.leadership.is_stopping = true;
+        if let Phase::No = self.phase {
             // Without other nodes nobody can be told to ask them.
             let is_unused =
-                self.ctx.peers.links.is_empty() || now.since(self.clients.asked_at) >= UNUSED_MS;
+                ctx.peers.links.is_empty() || now.since(self.clients.asked_at) >= UNUSED_MS;
             self.clients.polls = if is_unused { SILENT_POLLS } else { 0 };
             let until = now.plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
             let passed = BTreeSet::new();
-            self.shutdown = Shutdown::Transferring { until, poll_at: now, passed, done: 0 };
+            self.phase = Phase::Transferring { until, poll_at: now, passed, done: 0 };
         }
     }
 
-    /// Tells a node that ends whether its fronts have accepted calls that are not answered yet.
-    pub fn set_has_calls(&mut self, has_calls: bool) {
+    /// A request has arrived.
+    pub(crate) fn asked(&mut self, now: Millis) {
+        self.clients.asked(now);
+    }
+
+    pub(crate) const fn set_has_calls(&mut self, has_calls: bool) {
         self.clients.have_calls = has_calls;
     }
 
-    /// Whether a node that ends may do so now: nobody waits for anything, and whoever asked lately
-    /// was told to ask another one.
-    pub fn has_ended(&self) -> bool {
-        let Shutdown::Refusing { polls, .. } = self.shutdown else { return false };
-        (self.clients.are_silent() || polls >= REFUSING_POLLS_MAX) && self.is_quiet()
+    /// See [`crate::Shard::has_ended`].
+    pub(crate) fn has_ended(&self, ctx: &Context, groups: &Groups) -> bool {
+        let Phase::Refusing { polls, .. } = self.phase else { return false };
+        (self.clients.are_silent() || polls >= REFUSING_POLLS_MAX) && is_quiet(ctx, groups)
     }
 
     /// Whether requests are refused.
-    pub(super) fn refuses(&self) -> bool {
-        matches!(self.shutdown, Shutdown::Refusing { .. })
+    pub(crate) fn refuses(&self) -> bool {
+        matches!(self.phase, Phase::Refusing { .. })
     }
 
     /// When a node that ends must be polled again.
-    pub(super) fn shutdown_due(&self) -> Millis {
-        match self.shutdown {
-            Shutdown::No => Millis::NEVER,
-            Shutdown::Transferring { poll_at, .. } | Shutdown::Refusing { poll_at, .. } => poll_at,
+    pub(crate) fn due(&self) -> Millis {
+        match self.phase {
+            Phase::No => Millis::NEVER,
+            Phase::Transferring { poll_at, .. } | Phase::Refusing { poll_at, .. } => poll_at,
         }
     }
 
     /// Polls: begins further transfers, and moves to the next phase when it is time.
-    pub(super) fn poll_shutdown(&mut self) {
-        let now = self.ctx.now;
-        if self.shutdown_due() > now {
+    pub(crate) fn poll(&mut self, ctx: &mut Context, groups: &mut Groups) {
+        let now = ctx.now;
+        if self.due() > now {
             return;
         }
         self.clients.polls = self.clients.polls.saturating_add(1);
         let poll_at = now.plus(POLL_MS);
-        self.shutdown = match std::mem::take(&mut self.shutdown) {
-            Shutdown::No => Shutdown::No,
-            Shutdown::Refusing { polls, .. } => {
-                Shutdown::Refusing { poll_at, polls: polls.saturating_add(1) }
+        self.phase = match std::mem::take(&mut self.phase) {
+            Phase::No => Phase::No,
+            Phase::Refusing { polls, .. } => {
+                Phase::Refusing { poll_at, polls: polls.saturating_add(1) }
             }
-            Shutdown::Transferring { until, mut passed, done, .. } => {
-                let open = self.transfer_all(&mut passed);
+            Phase::Transferring { until, mut passed, done, .. } => {
+                let open = transfer_all(ctx, groups, &mut passed);
                 if self.clients.have_calls {
                     self.clients.asked(now);
                 }
@@ -133,35 +147,42 @@ impl Shard {
                         left = open,
                         "shutting down: rejecting new requests"
                     );
-                    Shutdown::Refusing { poll_at, polls: 0 }
+                    Phase::Refusing { poll_at, polls: 0 }
                 } else {
-                    Shutdown::Transferring { until, poll_at, passed, done }
+                    Phase::Transferring { until, poll_at, passed, done }
                 }
             }
         };
     }
+}
 
-    /// Begins transfers. Returns how many groups are on their way, or still wait to be.
-    fn transfer_all(&mut self, passed: &mut BTreeSet<u32>) -> usize {
-        let (mut open, mut begun) = (0, 0);
-        self.for_each_raft(|replica, ctx| {
-            let (core, local) = (&replica.core, replica.core.key.local.0);
-            let Some(leader) = core.state.as_leader() else {
-                // Until the new leader is known here, requests of this node's clients wait for it.
-                open += usize::from(passed.contains(&local) && core.state.leader().is_none());
-                return;
-            };
-            if leader.heir.is_some() {
-                open += 1;
-            } else if let Some(target) = leadership::best_target(ctx, core) {
-                open += 1;
-                if begun < TRANSFERS_MAX {
-                    begun += 1;
-                    passed.insert(local);
-                    replica.step(ctx, leadership::transfer(core, target));
-                }
+/// Begins transfers. Returns how many groups are on their way, or still wait to be.
+fn transfer_all(ctx: &mut Context, groups: &mut Groups, passed: &mut BTreeSet<u32>) -> usize {
+    let (mut open, mut begun) = (0, 0);
+    groups.for_each_raft(ctx, |replica, ctx| {
+        let (core, local) = (&replica.core, replica.core.key.local.0);
+        let Some(leader) = core.state.as_leader() else {
+            // Until the new leader is known here, requests of this node's clients wait for it.
+            open += usize::from(passed.contains(&local) && core.state.leader().is_none());
+            return;
+        };
+        if leader.heir.is_some() {
+            open += 1;
+        } else if let Some(target) = leadership::best_target(ctx, core) {
+            open += 1;
+            if begun < TRANSFERS_MAX {
+                begun += 1;
+                passed.insert(local);
+                replica.step(ctx, leadership::transfer(core, target));
             }
-        });
-        open
-    }
+        }
+    });
+    open
+}
+
+/// Whether nobody waits for anything.
+pub(crate) fn is_quiet(ctx: &Context, groups: &Groups) -> bool {
+    let busy =
+        |slot: &Slot| matches!(&slot.phase, slot::Phase::Running(it) if it.member().is_busy());
+    ctx.requests.is_idle() && !groups.iter().any(busy)
 }

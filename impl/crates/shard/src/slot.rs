@@ -1,5 +1,7 @@
 //! The phases of a group on this node: opening, running, failed, being removed.
 
+mod quiet;
+
 use crate::{
     classifier::Classifier,
     condition::{Condition, Trouble, UNKNOWN_LINEAGE},
@@ -8,11 +10,10 @@ use crate::{
     halt::Halt,
     io::Lifecycle,
     member::{Member, Opening},
-    pbft,
-    quiet::Sleep,
-    raft,
+    pbft, raft,
     timers::Millis,
 };
+use quiet::Sleep;
 use roadstead_applier::{Gone, GroupKey, Outcome, StateEpoch, Work};
 use roadstead_base::{
     outcome::{self, Reason},
@@ -20,7 +21,11 @@ use roadstead_base::{
     restore::Closure,
     state_machine::{SizeGauge, StateMachine},
 };
-use roadstead_spec::{EntryId, NodeId, cluster::round_size, raft::HardState};
+use roadstead_spec::{
+    EntryId, NodeId,
+    cluster::{CATALOG, round_size},
+    raft::HardState,
+};
 use roadstead_store::{GroupRecord, LogSize, Protocol, Recovered};
 
 /// What a group is opened with.
@@ -326,6 +331,11 @@ impl Slot {
             Phase::Removing => Rejection::NoSuchGroup,
             Phase::Opening(..) | Phase::Running(_) => outcome::public_rejection(Reason::Opening),
         }
+    }
+
+    /// Whether it counts among the user's groups.
+    pub(crate) fn is_listed(&self) -> bool {
+        !self.is_removed() && self.record.service != CATALOG
     }
 }
 

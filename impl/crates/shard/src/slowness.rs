@@ -2,25 +2,8 @@
 //!
 //! It compares times and has no absolute limit, so no leader resigns when all disks are slow.
 
-use crate::{context::Context, timers::Millis};
+use crate::{context::Context, disk::Times, timers::Millis};
 use roadstead_spec::Index;
-
-/// How many times as long as the others a slow disk takes. A write may have to wait for the sync
-/// before its own, so two equal disks differ by up to a factor of two.
-const FACTOR: u64 = 4;
-
-/// How long one write took, or has taken so far.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Times {
-    pub(crate) own_ms: u64,
-    pub(crate) others_ms: u64,
-}
-
-impl Times {
-    pub(crate) fn is_slow(self, ctx: &Context) -> bool {
-        self.own_ms >= (FACTOR * self.others_ms).max(self.others_ms + ctx.heartbeat_ms())
-    }
-}
 
 /// The time that slow writes in a row have taken.
 #[derive(Debug, Default)]
@@ -33,17 +16,18 @@ pub(crate) struct Slowness {
 impl Slowness {
     /// A write is durable. `None`: it was so before the others had it.
     pub(crate) fn record(&mut self, ctx: &Context, times: Option<Times>) {
-        self.lost_ms = times.filter(|it| it.is_slow(ctx)).map_or(0, |it| self.lost_ms + it.own_ms);
+        self.lost_ms =
+            times.filter(|it| it.is_slow(&ctx.options)).map_or(0, |it| self.lost_ms + it.own_ms);
         self.others_ms = times.map_or(0, |it| it.others_ms);
     }
 
     /// Whether slow writes have cost as much as an election would. `open`: one that still waits.
     /// If so, the [node](crate::disk) is told.
     pub(crate) fn check(&self, ctx: &mut Context, open: Option<Times>) -> bool {
-        let open_ms = open.filter(|it| it.is_slow(ctx)).map_or(0, |it| it.own_ms);
+        let open_ms = open.filter(|it| it.is_slow(&ctx.options)).map_or(0, |it| it.own_ms);
         let is_proved = self.lost_ms + open_ms >= ctx.election_ms();
         if is_proved {
-            ctx.suspect_disk(open.map_or(self.others_ms, |it| it.others_ms));
+            ctx.disk.suspect(ctx.now, &ctx.options, open.map_or(self.others_ms, |it| it.others_ms));
         }
         is_proved
     }
@@ -78,8 +62,8 @@ impl SlowFollower {
         if let Some((_, since)) = self.timed.filter(|(index, _)| *index <= committed) {
             let own_ms = ctx.now.since(since);
             let others_ms = *self.others_ms.get_or_insert(own_ms + ctx.heartbeat_ms());
-            if (Times { own_ms, others_ms }).is_slow(ctx) {
-                ctx.suspect_disk(others_ms);
+            if (Times { own_ms, others_ms }).is_slow(&ctx.options) {
+                ctx.disk.suspect(ctx.now, &ctx.options, others_ms);
             }
         }
     }

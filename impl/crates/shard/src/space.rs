@@ -1,6 +1,11 @@
 //! Free space on the disk of this node and, as far as they report it, of its peers.
 
-use crate::{context::Context, outgoing::encoded, timers::Millis};
+use crate::{
+    options::ShardOptions,
+    outgoing::{Outgoing, encoded},
+    timers::Millis,
+};
+use roadstead_base::settings::Limits;
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     wire::{
@@ -9,7 +14,7 @@ use roadstead_spec::{
     },
 };
 use roadstead_store::space::Room;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A peer's report holds for so many heartbeats; the peer repeats it at each.
 const REPORT_HEARTBEATS: u64 = 5;
@@ -70,31 +75,38 @@ impl Space {
     pub(crate) fn is_full_at(&self, peer: NodeId, now: Millis) -> bool {
         self.reports.get(&peer).is_some_and(|(report, until)| *until > now && !report.appends)
     }
-}
 
-impl Context {
     /// Bytes that a log keeps when it is compacted, while the disk has room.
-    pub(crate) fn log_bytes_kept(&self) -> u64 {
-        let shrunk = self.space.shrunk.filter(|(_, until)| *until > self.now);
-        shrunk.map_or(u64::MAX, |(bytes, _)| bytes).min(self.options.limits.snapshot_bytes)
+    pub(crate) fn log_bytes_kept(&self, now: Millis, limits: &Limits) -> u64 {
+        let shrunk = self.shrunk.filter(|(_, until)| *until > now);
+        shrunk.map_or(u64::MAX, |(bytes, _)| bytes).min(limits.snapshot_bytes)
     }
 
     /// Once per tick, and for no group: PBFT backups do not report it, and may sleep.
-    pub(crate) fn report_if_full(&mut self) {
-        let (from, group, incarnation) = (self.options.node, GroupId::DEFAULT, Incarnation(0));
-        for &to in &self.peers.links {
-            if self.space.room == Room::Full {
+    pub(crate) fn report_if_full(
+        &self,
+        from: NodeId,
+        links: &BTreeSet<NodeId>,
+        frames: &mut Outgoing,
+    ) {
+        let (group, incarnation) = (GroupId::DEFAULT, Incarnation(0));
+        for &to in links {
+            if self.room == Room::Full {
                 let route = Route { from, to, group, incarnation };
-                encoded(
-                    NoSpace { appends: false }.encode(&route, self.frames.to(to, Lane::Control)),
-                );
+                encoded(NoSpace { appends: false }.encode(&route, frames.to(to, Lane::Control)));
             }
         }
     }
 
     /// A peer reports that its disk runs full.
-    pub(crate) fn peer_is_short(&mut self, peer: NodeId, report: NoSpace) {
-        let until = self.now.plus(REPORT_HEARTBEATS * self.heartbeat_ms());
-        self.space.reports.insert(peer, (report, until));
+    pub(crate) fn on_report(
+        &mut self,
+        now: Millis,
+        options: &ShardOptions,
+        peer: NodeId,
+        report: NoSpace,
+    ) {
+        let until = now.plus(REPORT_HEARTBEATS * options.heartbeat_ms());
+        self.reports.insert(peer, (report, until));
     }
 }

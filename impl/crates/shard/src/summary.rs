@@ -2,19 +2,15 @@
 //! groups every few seconds.
 
 use crate::{
-    Shard,
     condition::{Trouble, rekey_advice},
     intake::Intake,
     meter::Load,
-    pace::LOOKS_MAX,
-    slot::{Phase, Slot},
     timers::Millis,
 };
 use roadstead_spec::{
-    GroupId, Incarnation, Index, NodeId, Term,
-    cluster::health::{Fault, ReplicaFacts, TenantData},
+    Incarnation, Index, NodeId, Term,
+    cluster::health::{Fault, ReplicaFacts},
 };
-use roadstead_store::Protocol;
 use serde::{Deserialize, Serialize};
 
 /// One member, as it sees itself. Peers get it in postcard, so its fields never change.
@@ -101,54 +97,5 @@ impl Summary {
 
     pub(crate) fn set_load(&mut self, intake: &Intake, now: Millis) {
         (self.writes, self.reads) = (intake.written.load(now), intake.read.load(now));
-    }
-}
-
-impl Shard {
-    /// One member.
-    pub fn summary(&self, group: GroupId) -> Option<Summary> {
-        self.summarize(self.slot(group)?)
-    }
-
-    /// The members from this group on, as many as one turn has time for; and the group with which
-    /// the next page begins.
-    pub fn summaries(&self, from: GroupId) -> (Vec<Summary>, Option<GroupId>) {
-        let mut groups = self.registry.groups_from(from);
-        let slots = groups.by_ref().take(LOOKS_MAX).filter_map(|(_, local)| self.slot_at(*local));
-        let page =
-            slots.filter(|it| it.is_listed()).filter_map(|slot| self.summarize(slot)).collect();
-        (page, groups.next().map(|(group, _)| group))
-    }
-
-    /// What a tenant's replica stores, if it runs. This does not wake it.
-    pub fn tenant_data(&self, group: GroupId) -> Option<TenantData> {
-        let slot = self.slot(group).filter(|it| matches!(it.phase, Phase::Running(_)))?;
-        let (size, mut data) = (slot.size.as_ref()?, TenantData::default());
-        (data.keys, data.bytes) = (size.keys(), size.bytes());
-        data.history_bytes = Some(size.history_bytes().min(data.bytes));
-        (data.leases, data.no_space) = (size.leases(), size.is_out_of_space());
-        Some(data)
-    }
-
-    fn summarize(&self, slot: &Slot) -> Option<Summary> {
-        let (record, condition) = (&slot.record, slot.reported.filter(|_| !slot.is_removed())?);
-        let mut summary = Summary {
-            id: record.group.get(),
-            generation: record.generation,
-            incarnation: record.incarnation.0,
-            is_pbft: record.protocol == Protocol::Pbft,
-            leader: condition.leader.map(|leader| leader.0),
-            trouble: condition.trouble,
-            size: slot.size.as_ref().map(|it| Size { keys: it.keys(), bytes: it.bytes() }),
-            ..Summary::default()
-        };
-        if let Phase::Running(running) = &slot.phase {
-            summary.commit = running.member().extent().commit.0;
-            running.member().summarize(&mut summary, &self.ctx);
-        }
-        if summary.voters.is_empty() {
-            summary.voters = record.members.iter().map(|member| member.0).collect();
-        }
-        Some(summary)
     }
 }

@@ -126,7 +126,8 @@ impl Cluster {
 
     /// Ends the node that leads most groups, with its connections.
     fn kill_a_leader(&mut self) {
-        let leading = |(node, member): (&NodeId, &Member)| (member.shard.counts().leading, *node);
+        let leading =
+            |(node, member): (&NodeId, &Member)| (member.shard.reports().counts().leading, *node);
         let Some((_, dead)) = self.members.iter().map(leading).max() else { return };
         self.members.remove(&dead);
         self.members.values_mut().for_each(|member| member.inbox.push(Input::PeerDown(dead)));
@@ -134,11 +135,11 @@ impl Cluster {
 
     /// How many groups have a leader among the nodes that are there.
     fn led(&self) -> u64 {
-        self.members.values().map(|member| member.shard.counts().leading).sum()
+        self.members.values().map(|member| member.shard.reports().counts().leading).sum()
     }
 
     fn elections(&self) -> u64 {
-        self.members.values().map(|member| member.shard.counters().elections).sum()
+        self.members.values().map(|member| member.shard.reports().counters().elections).sum()
     }
 
     /// Steps until so many groups have leaders; how long that took, in milliseconds.
@@ -321,11 +322,14 @@ fn forwarded_writes_end_with_the_connection_that_carried_them() {
     let leader = cluster
         .members
         .iter()
-        .find(|(_, member)| member.shard.counts().leading == 1)
+        .find(|(_, member)| member.shard.reports().counts().leading == 1)
         .map(|(node, _)| *node)
         .unwrap();
-    let follower =
-        cluster.members.values_mut().find(|member| member.shard.counts().leading == 0).unwrap();
+    let follower = cluster
+        .members
+        .values_mut()
+        .find(|member| member.shard.reports().counts().leading == 0)
+        .unwrap();
     let write = |token, bytes| {
         let operation = Operation::Write(vec![0; bytes].into());
         let request =
@@ -354,7 +358,8 @@ fn on_a_loaded_node_the_next_proposal_carries_the_commit() {
         cluster.elect(groups as u64, 10_000);
         let round = |cluster: &mut Cluster| {
             for Member { shard, inbox, .. } in cluster.members.values_mut() {
-                for group in shard.statuses().iter().filter(|it| it.role == Role::Leader) {
+                for group in shard.reports().statuses().iter().filter(|it| it.role == Role::Leader)
+                {
                     let (operation, deadline) =
                         (Operation::Write("a".into()), cluster.now.plus(100));
                     let request = Request { operation, deadline, reply: ReplyTo::Nobody };
@@ -362,7 +367,11 @@ fn on_a_loaded_node_the_next_proposal_carries_the_commit() {
                 }
             }
             cluster.run(25);
-            cluster.members.values().map(|it| it.shard.counters().messages_sent).sum::<u64>()
+            cluster
+                .members
+                .values()
+                .map(|it| it.shard.reports().counters().messages_sent)
+                .sum::<u64>()
         };
         let sent = Vec::from_iter((0..50).map(|_| round(&mut cluster)));
         (sent[49] - sent[9]) / 40 / groups as u64

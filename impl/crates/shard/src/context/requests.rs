@@ -8,9 +8,11 @@ use crate::{
     forwards::{Forwarded, Forwards, Hop},
     io::{Operation, Request},
     outgoing::encoded,
+    pending::PendingQuery,
     queries::Queries,
     relayed::RelayedWrites,
 };
+use roadstead_applier::{GroupKey, QueryId};
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     GroupId, Incarnation, Index,
@@ -95,5 +97,11 @@ impl Context {
             Forwarded { to, lane, bytes, reply, group, deadline, is_query, is_credit, floor },
         );
         Ok(())
+    }
+
+    /// Gives a query to the applier, which runs it behind the applies that came before it.
+    pub(crate) fn run_query(&mut self, key: GroupKey, query: PendingQuery) {
+        let id = QueryId(self.number());
+        self.out.job(key, self.requests.queries.begin(id, key.local, query));
     }
 }

@@ -36,19 +36,19 @@ pub(crate) const fn is_legacy_round(round: Round) -> bool {
 }
 
 /// The round that names the place of the request with this number.
-pub(super) const fn round_of(number: u64) -> Round {
+pub(crate) const fn round_of(number: u64) -> Round {
     Round(ROUND_MARK | number)
 }
 
 /// A request that was read: where its answer goes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Seat {
-    pub(super) conn: ConnId,
+pub(crate) struct Seat {
+    pub(crate) conn: ConnId,
     place: Place,
     /// Names the request within this node.
-    pub(super) number: u64,
+    pub(crate) number: u64,
     /// Its source.
-    pub(super) asker: i32,
+    pub(crate) asker: i32,
 }
 
 /// A connection that somebody else dialled.
@@ -72,7 +72,7 @@ struct Open {
 
 /// Who owes the answer, and what tells it apart.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Owed {
+pub(crate) enum Owed {
     /// The core, in the order of the questions. The term is the request's.
     PreVote(Term),
     /// The core, in the order of the questions.
@@ -90,7 +90,7 @@ pub(super) enum Owed {
 impl Owed {
     /// What the core is sure to answer, or the applier to bring about. Clients' matters may take as
     /// long as their group has no quorum.
-    pub(super) const fn is_of_core(self) -> bool {
+    pub(crate) const fn is_of_core(self) -> bool {
         matches!(self, Self::PreVote(_) | Self::Vote | Self::Append | Self::Chunk { .. })
     }
 
@@ -214,7 +214,7 @@ impl Links {
 
     /// Pieces that are staged for too long are asked for again: behind them wait the answers to
     /// heartbeats.
-    pub(super) fn ask_again_for_chunks(&mut self, now: Millis, timeout: u64) {
+    pub(crate) fn ask_again_for_chunks(&mut self, now: Millis, timeout: u64) {
         for answering in self.answering.values_mut() {
             let is_old = |since| now.since(since) > timeout;
             let is_late = |it: &Open| matches!(it.what, Owed::Chunk { since, .. } if is_old(since));
@@ -262,7 +262,7 @@ fn write_answer(response: &Response, leader: Option<NodeId>) -> Answer {
 
 impl Links {
     /// Takes a place for a request that was just read; `None`: too many wait.
-    pub(super) fn take_seat(
+    pub(crate) fn take_seat(
         &mut self,
         conn: ConnId,
         peer: Option<NodeId>,
@@ -275,14 +275,14 @@ impl Links {
     }
 
     /// The answer is known at once.
-    pub(super) fn ready(&mut self, seat: Seat, answer: Answer) {
+    pub(crate) fn ready(&mut self, seat: Seat, answer: Answer) {
         if let Some(answering) = self.answering.get_mut(&seat.conn) {
             answering.queue.ready(seat.place, answer);
         }
     }
 
     /// Somebody owes the answer.
-    pub(super) fn open(&mut self, seat: Seat, what: Owed) {
+    pub(crate) fn open(&mut self, seat: Seat, what: Owed) {
         if let Some(answering) = self.answering.get_mut(&seat.conn) {
             let Seat { place, number, asker, .. } = seat;
             answering.open.push_back(Open { place, number, asker, what });
@@ -291,7 +291,7 @@ impl Links {
 
     /// A request of the core came on this connection: clients' matters before it are answered with
     /// what is known.
-    pub(super) fn settle_clients(&mut self, conn: ConnId, standing: Standing) {
+    pub(crate) fn settle_clients(&mut self, conn: ConnId, standing: Standing) {
         let View { term, leader } = self.view.unwrap_or(View { term: Term(0), leader: None });
         if let Some(answering) = self.answering.get_mut(&conn) {
             answering.answer_clients(standing, term, leader);

@@ -8,9 +8,7 @@
 //! taken for somebody else's, whatever is dropped within this node.
 
 pub(crate) mod answer_order;
-mod answering;
 mod asking;
-mod nuraft;
 
 use crate::{io::Outputs, timers::Millis};
 use answer_order::Answering;
@@ -38,7 +36,7 @@ pub(crate) struct Links {
     /// it would come in another one's place.
     closing: BTreeSet<ConnId>,
     /// Group 0 as it was last stepped; `None` while it does not run here.
-    view: Option<View>,
+    pub(crate) view: Option<View>,
     /// Group 0 is not in its first incarnation, which is the one that version 0 means. Then nothing
     /// travels by version 0: a peer that missed the new incarnation would count as a member of it.
     is_reincarnated: bool,
@@ -46,11 +44,11 @@ pub(crate) struct Links {
 
 /// What version 0 tells of group 0 in answers that the core has no part in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct View {
+pub(crate) struct View {
     /// The term that it is in.
     term: Term,
     /// Who leads it.
-    leader: Option<NodeId>,
+    pub(crate) leader: Option<NodeId>,
 }
 
 impl Links {
@@ -69,14 +67,14 @@ impl Links {
     }
 
     /// A group opens on this node.
-    pub(super) fn opened(&mut self, group: GroupId, generation: u64) {
+    pub(crate) fn opened(&mut self, group: GroupId, generation: u64) {
         if group == GroupId::DEFAULT {
             self.is_reincarnated = generation > 1;
         }
     }
 
     /// A group was stepped, or (`None`) does not run as a Raft group.
-    pub(super) fn follow(&mut self, group: GroupId, state: Option<&State>) {
+    pub(crate) fn follow(&mut self, group: GroupId, state: Option<&State>) {
         if group == GroupId::DEFAULT {
             self.view = state.map(|it| View { term: it.hard.term, leader: it.leader() });
         }
@@ -96,7 +94,7 @@ impl Links {
 
     /// The connection to `peer` is gone, unless a newer one took its place. Returns whether it was
     /// ours.
-    pub(super) fn down(&mut self, peer: NodeId, conn: ConnId) -> bool {
+    pub(crate) fn down(&mut self, peer: NodeId, conn: ConnId) -> bool {
         let current = self.asking.get(&peer).is_some_and(|asking| asking.conn == conn);
         if current {
             self.asking.remove(&peer);
@@ -105,13 +103,17 @@ impl Links {
     }
 
     /// A connection of a peer or a client is gone: its answers have nowhere to go.
-    pub(super) fn gone(&mut self, conn: ConnId) {
+    pub(crate) fn gone(&mut self, conn: ConnId) {
         self.answering.remove(&conn);
         self.closing.remove(&conn);
     }
 
+    pub(crate) fn is_closing(&self, conn: ConnId) -> bool {
+        self.closing.contains(&conn)
+    }
+
     /// Closes a connection that somebody else dialled.
-    fn close(&mut self, out: &mut Outputs, conn: ConnId, reason: CloseReason) {
+    pub(crate) fn close(&mut self, out: &mut Outputs, conn: ConnId, reason: CloseReason) {
         if self.answering.remove(&conn).is_some() {
             self.closing.insert(conn);
             out.closes.push((conn, reason));
@@ -135,7 +137,14 @@ impl Links {
     }
 
     /// Writes every answer whose turn has come, and every request.
-    pub(super) fn flush(&mut self, node: NodeId, out: &mut Outputs) {
+    pub(crate) fn flush(&mut self, node: NodeId, out: &mut Outputs) {
+        if self.is_idle() {
+            return;
+        }
+        if self.view.is_none() {
+            // Group 0 has stopped here, or never ran.
+            self.close_waiting(out, None, CloseReason::NoGroupZero);
+        }
         let term = self.view.map_or(Term(0), |view| view.term);
         for (conn, answering) in &mut self.answering {
             answering.flush(*conn, node, term, out);
@@ -147,7 +156,7 @@ impl Links {
 
     /// Gives up connections on which the core's requests got no answer for longer than `timeout`;
     /// returns their peers.
-    pub(super) fn overdue(&mut self, now: Millis, timeout: u64, out: &mut Outputs) -> Vec<NodeId> {
+    pub(crate) fn overdue(&mut self, now: Millis, timeout: u64, out: &mut Outputs) -> Vec<NodeId> {
         let overdue = self.asking.iter().filter(|(_, asking)| asking.is_overdue(now, timeout));
         let peers: Vec<NodeId> = overdue.map(|(peer, _)| *peer).collect();
         for peer in &peers {
@@ -157,7 +166,7 @@ impl Links {
     }
 
     /// Closes the connection to `peer`.
-    pub(super) fn give_up(&mut self, out: &mut Outputs, peer: NodeId, reason: CloseReason) {
+    pub(crate) fn give_up(&mut self, out: &mut Outputs, peer: NodeId, reason: CloseReason) {
         if let Some(asking) = self.asking.remove(&peer) {
             out.closes.push((asking.conn, reason));
         }

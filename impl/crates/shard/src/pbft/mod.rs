@@ -49,7 +49,7 @@ pub use crate::signing::{batch, check, signer};
 
 /// Alias of [`signer`].
 pub mod seal {
-    pub use super::signer::{Signer as Seal, Statement};
+    pub use crate::signing::signer::{Signer as Seal, Statement};
 }
 
 use self::{

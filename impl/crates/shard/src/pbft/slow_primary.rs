@@ -4,11 +4,7 @@
 //! batch. A new primary has no such time, so views do not change while all are slow.
 
 use super::{Replica, core::Core, step::NO_PAYLOAD};
-use crate::{
-    context::Context,
-    slowness::{Slowness, Times},
-    timers::Millis,
-};
+use crate::{context::Context, disk::Times, slowness::Slowness, timers::Millis};
 use roadstead_spec::{
     Index,
     pbft::{Event, Stage},

@@ -9,91 +9,22 @@
 //! This module decides only *when* the core steps [`Event::Transfer`]; it cannot harm safety.
 
 use super::{Replica, core::Core};
-use crate::{
-    Shard,
-    context::Context,
-    leadership::{Back, NotPassedOn},
-    outgoing::encoded,
-    pace::LOOKS_MAX,
-    slot::Running,
-    timers::Millis,
-};
+use crate::{context::Context, leadership::NotPassedOn, outgoing::encoded};
 use roadstead_spec::{
-    GroupId, NodeId,
+    NodeId,
     balance::preference,
     priority::{Candidate, successor},
     raft::{Event, Flow},
     wire::{ExtendedHeader, Lane, body::NotTaken},
 };
-use roadstead_store::prefix::Local;
 use std::cmp::Reverse;
 
 /// Entries that a transfer target may lack: the group accepts no writes until it has them.
 const LAG_MAX: u64 = 1_000;
-/// Transfers to one preferred leader that begin with one tick.
-const REBALANCED_MAX: usize = 10;
-
-impl Shard {
-    /// Gives peers that have come back the groups that they should lead. This happens once per
-    /// return, so it does not undo an operator's transfer before the next one.
-    pub(crate) fn rebalance_leaders(&mut self) {
-        self.tick_priorities();
-        self.report_links();
-        if self.ctx.leadership.is_stopping {
-            return;
-        }
-        for (peer, back) in self.ctx.leadership.targets.settled(self.ctx.now) {
-            let (mut places, mut begun) = (self.places_from(back.next_place, LOOKS_MAX).0, 0);
-            while begun < REBALANCED_MAX
-                && let Some(place) = places.next()
-            {
-                self.with_raft(Local(place as u32), |replica, ctx| {
-                    begun += usize::from(replica.hand_back(ctx, peer));
-                });
-            }
-            if places.start < self.slots.len() {
-                self.ctx
-                    .leadership
-                    .targets
-                    .back
-                    .insert(peer, Back { next_place: places.start, ..back });
-            } else {
-                self.ctx.leadership.targets.back.remove(&peer);
-            }
-        }
-    }
-
-    /// Has another member lead a group that this node leads. It has begun when this returns; the
-    /// group's status tells who leads.
-    ///
-    /// # Errors
-    /// When it cannot begin.
-    pub fn pass_on(&mut self, now: Millis, group: GroupId, to: NodeId) -> Result<(), NotPassedOn> {
-        self.ctx.now = now;
-        let mut result = Err(NotPassedOn::NotLeader { leader: None });
-        if let Ok(&local) = self.registry.route_any(group, now.0) {
-            self.with_running(local, |running, ctx| {
-                result = match running {
-                    Running::Raft(replica) => replica.pass_on(ctx, to),
-                    Running::Pbft(replica) => replica.pass_on(ctx, to),
-                };
-            });
-        }
-        result
-    }
-
-    /// Starts the first election of a new Raft group, without waiting for a timeout.
-    pub fn start_first_election(&mut self, now: Millis, group: GroupId) {
-        self.ctx.now = now;
-        if let Ok(&local) = self.registry.route_any(group, now.0) {
-            self.with_raft(local, |replica, ctx| replica.election.skip_first(ctx, &replica.core));
-        }
-    }
-}
 
 impl Replica {
     /// Transfers to a peer that has come back, if it should lead. Returns whether that has begun.
-    pub(super) fn hand_back(&mut self, ctx: &mut Context, peer: NodeId) -> bool {
+    pub(crate) fn hand_back(&mut self, ctx: &mut Context, peer: NodeId) -> bool {
         let is_due = self.preference.may_yield(ctx.now) && preferred(ctx, &self.core) == Some(peer);
         if is_due {
             self.step(ctx, transfer(&self.core, peer));
@@ -101,7 +32,12 @@ impl Replica {
         is_due
     }
 
-    fn pass_on(&mut self, ctx: &mut Context, to: NodeId) -> Result<(), NotPassedOn> {
+    /// See [`crate::Shard::start_first_election`].
+    pub(crate) fn start_first_election(&mut self, ctx: &mut Context) {
+        self.election.skip_first(ctx, &self.core);
+    }
+
+    pub(crate) fn pass_on(&mut self, ctx: &mut Context, to: NodeId) -> Result<(), NotPassedOn> {
         let Some(event) = transfer_to(ctx, &self.core, to)? else { return Ok(()) };
         self.step(ctx, event);
         let target = self.core.state.as_leader().and_then(|leader| leader.heir);

@@ -157,7 +157,7 @@ impl Replica {
         Ok(replica)
     }
 
-    /// See [`crate::Shard::alone`].
+    /// See [`crate::Reporter::alone`].
     pub(crate) fn alone(
         &self,
         ctx: &Context,

@@ -4,7 +4,7 @@
 //! transfer to.
 
 use super::{Replica, leadership};
-use crate::{Shard, context::Context};
+use crate::context::Context;
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     priority::{Backoff, Candidate},
@@ -23,34 +23,29 @@ pub(super) struct Attempts {
     pause: Backoff,
 }
 
-impl Shard {
-    /// Once per tick. Nobody acknowledges a report, so it is repeated with each election timeout.
-    pub(super) fn report_links(&mut self) {
-        let ctx = &mut self.ctx;
-        let is_heard = |peer: &NodeId| ctx.peers.nodes.liveness.is_up(*peer);
-        let heard = ctx.peers.links.iter().copied().filter(is_heard).collect();
-        let has_changed = ctx.peers.nodes.topology.reach.observe(heard);
-        ctx.peers.nodes.topology.ticks += 1;
-        let is_due = ctx.peers.nodes.topology.ticks * ctx.heartbeat_ms() >= ctx.shortest_wait();
-        if !has_changed && !is_due {
-            return;
-        }
-        let (from, group, incarnation) = (ctx.options.node, GroupId::DEFAULT, Incarnation(0));
-        for to in ctx.peers.links.clone() {
-            let report = Members::Reach(ctx.peers.nodes.topology.reach.report(to));
-            ctx.send_members(&Route { from, to, group, incarnation }, &report);
-        }
-        if is_due {
-            ctx.peers.nodes.topology.ticks = 0;
-            let has_news = ctx.peers.nodes.topology.reach.age();
-            if has_news
-                && (ctx.peers.nodes.topology.reach.is_partitioned()
-                    || ctx.leadership.priorities.are_used)
-            {
-                self.check_all_sleepers();
-            }
-        }
+/// Once per tick. Nobody acknowledges a report, so it is repeated with each election timeout.
+/// Returns whether there is news for groups that sleep.
+pub(crate) fn report_links(ctx: &mut Context) -> bool {
+    let is_heard = |peer: &NodeId| ctx.peers.nodes.liveness.is_up(*peer);
+    let heard = ctx.peers.links.iter().copied().filter(is_heard).collect();
+    let has_changed = ctx.peers.nodes.topology.reach.observe(heard);
+    ctx.peers.nodes.topology.ticks += 1;
+    let is_due = ctx.peers.nodes.topology.ticks * ctx.heartbeat_ms() >= ctx.shortest_wait();
+    if !has_changed && !is_due {
+        return false;
     }
+    let (from, group, incarnation) = (ctx.options.node, GroupId::DEFAULT, Incarnation(0));
+    for to in ctx.peers.links.clone() {
+        let report = Members::Reach(ctx.peers.nodes.topology.reach.report(to));
+        ctx.send_members(&Route { from, to, group, incarnation }, &report);
+    }
+    if !is_due {
+        return false;
+    }
+    ctx.peers.nodes.topology.ticks = 0;
+    let has_news = ctx.peers.nodes.topology.reach.age();
+    has_news
+        && (ctx.peers.nodes.topology.reach.is_partitioned() || ctx.leadership.priorities.are_used)
 }
 
 impl Replica {

@@ -9,12 +9,10 @@
 //! A group sleeps through all pauses. Its rest ends when there is something to say or to transfer.
 
 use super::{Replica, leadership};
-use crate::{
-    Shard, context::Context, lag::Level, leadership::Leadership, member::Member, timers::Millis,
-};
+use crate::{context::Context, lag::Level, leadership::Leadership, member::Member, timers::Millis};
 use roadstead_spec::{
-    GroupId, NodeId, Term,
-    priority::{self, Backoff, DEFAULT, Offer, Priorities},
+    NodeId, Term,
+    priority::{self, Backoff, DEFAULT, Offer},
     raft::{Role, State},
     wire::body::Members,
 };
@@ -81,32 +79,15 @@ impl Preference {
     }
 }
 
-impl Shard {
-    /// This node's priorities.
-    pub const fn priorities(&self) -> &Priorities {
-        &self.ctx.leadership.priorities.own
-    }
-
-    /// Sets this node's priority in one Raft group, or in all that have none of their own.
-    pub fn set_priority(&mut self, group: Option<GroupId>, priority: u8) {
-        self.ctx.leadership.priorities.own.set(group, priority);
-        self.ctx.leadership.priorities.are_used |= priority != DEFAULT;
-        self.check_all_sleepers();
-    }
-
-    /// Once per tick. Groups that sleep may have waited for a peer to settle.
-    pub(super) fn tick_priorities(&mut self) {
-        let ctx = &mut self.ctx;
-        let before = std::mem::replace(&mut ctx.leadership.priorities.ticked, ctx.now);
-        ctx.leadership.priorities.transfers = 0;
-        let has_just_settled = |peer: &NodeId| {
-            let at = settled_at(ctx, *peer);
-            before < at && at <= ctx.now
-        };
-        if ctx.leadership.priorities.are_used && ctx.peers.links.iter().any(has_just_settled) {
-            self.check_all_sleepers();
-        }
-    }
+/// Once per tick. Returns whether a peer has settled: groups that sleep may have waited for that.
+pub(crate) fn tick(ctx: &mut Context) -> bool {
+    let before = std::mem::replace(&mut ctx.leadership.priorities.ticked, ctx.now);
+    ctx.leadership.priorities.transfers = 0;
+    let has_just_settled = |peer: &NodeId| {
+        let at = settled_at(ctx, *peer);
+        before < at && at <= ctx.now
+    };
+    ctx.leadership.priorities.are_used && ctx.peers.links.iter().any(has_just_settled)
 }
 
 fn settled_at(ctx: &Context, peer: NodeId) -> Millis {

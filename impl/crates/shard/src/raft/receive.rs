@@ -38,7 +38,9 @@ impl Replica {
             MessageType::InstallSnapshotResponse => {
                 self.on_snapshot_answer(ctx, from, SnapshotAnswer::decode(header, body)?.1);
             }
-            MessageType::NoSpace => ctx.peer_is_short(from, NoSpace::decode(header, body)?.1),
+            MessageType::NoSpace => {
+                ctx.space.on_report(ctx.now, &ctx.options, from, NoSpace::decode(header, body)?.1)
+            }
             MessageType::Diverged => {
                 let (_, theirs) = Summary::decode(header, body)?;
                 if self.membership.talks_to(ctx, core, from)

@@ -4,10 +4,7 @@
 
 use super::{Replica, core::Core, leadership};
 use crate::{
-    context::Context,
-    progress::Progress,
-    slowness::{Slowness, Times},
-    timers::Millis,
+    context::Context, disk::Times, progress::Progress, slowness::Slowness, timers::Millis,
 };
 use roadstead_spec::{Index, priority::successor, raft::Event};
 

@@ -53,11 +53,11 @@ fn forged_messages_count_for_nothing_and_take_bounded_memory() {
     group.pass(20);
     let host = group.host(BACKUP);
     between(41, host.checks.len(), 42);
-    assert_eq!(host.shard.counters().malformed as usize, FORGED - host.checks.len());
+    assert_eq!(host.shard.reports().counters().malformed as usize, FORGED - host.checks.len());
 
     host.checks_ms = 1;
     group.pass(20);
-    assert_eq!(group.host(BACKUP).shard.counters().malformed as usize, FORGED);
+    assert_eq!(group.host(BACKUP).shard.reports().counters().malformed as usize, FORGED);
     group.host(BACKUP).checks_ms = u64::MAX;
     group.say(PRIMARY, &[BACKUP], &forged);
     group.pass(20);

@@ -23,7 +23,7 @@ impl Group {
     fn start_clocks(&mut self, (odd, time): (NodeId, u64)) {
         for node in self.nodes() {
             let shard = &mut self.host(node).shard;
-            shard.for_each(|member, _| {
+            shard.groups.for_each(&mut shard.ctx, |member, _| {
                 member.intake().classifier.clock = Some(|time| format!("ahead {time}").into());
             });
             self.set_clock(node, if node == odd { time } else { NOW });

@@ -47,7 +47,7 @@ fn tamper(group: &mut Group, node: NodeId, value: Option<&'static str>) {
 
 /// Whom the alarms of a node name, and whether as outvoted.
 fn alarms(group: &Group, node: NodeId) -> Vec<(NodeId, bool)> {
-    let alarms = group.hosts[&node].shard.corruptions().into_iter();
+    let alarms = group.hosts[&node].shard.reports().corruptions().into_iter();
     alarms.map(|alarm| (NodeId(alarm.node), alarm.outvoted)).collect()
 }
 
@@ -85,7 +85,7 @@ fn without_a_quorum_that_agrees_nobody_stops(kind: Kind) {
         group.nodes().into_iter().all(|node| alarms(group, node) == [(node, false)])
     };
     group.within(PASS_MS, all_are_alarmed);
-    let reason = group.hosts[&leader].shard.corruptions().remove(0).reason;
+    let reason = group.hosts[&leader].shard.reports().corruptions().remove(0).reason;
     assert!(reason.contains("no quorum agrees"), "{reason}");
     assert_eq!(stopped(&group), []);
     tamper(&mut group, follower, None);
@@ -140,7 +140,7 @@ fn a_large_state_under_load_is_compared_slice_by_slice() {
     assert_eq!(stopped(&group), [odd]);
     between(3_000, group.now.since(begun), 10_000);
     between(7, digests(&group, odd) - of_first_pass, 8);
-    let counted = group.hosts[&odd].shard.counters().comparisons;
+    let counted = group.hosts[&odd].shard.reports().counters().comparisons;
     assert_eq!(counted as usize, digests(&group, odd), "no round has missed its entry");
 }
 
@@ -163,9 +163,9 @@ fn a_snapshot_is_compared_when_it_is_installed() {
     group.disconnect(away);
     group.fill(50, 10);
     group.pass(2_000);
-    let before = group.hosts[&away].shard.counters().comparisons;
+    let before = group.hosts[&away].shard.reports().counters().comparisons;
     group.connect(away);
-    group.within(5_000, |group| group.hosts[&away].shard.counters().comparisons > before);
+    group.within(5_000, |group| group.hosts[&away].shard.reports().counters().comparisons > before);
     assert_eq!(group.hosts[&away].asked("Install("), 1);
     assert!(group.nodes().into_iter().all(|node| alarms(&group, node).is_empty()));
 }

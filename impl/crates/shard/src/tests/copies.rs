@@ -94,7 +94,8 @@ fn a_learner_is_recovering_until_it_first_keeps_up() {
         let mut group = left_behind(Limits::default(), true);
         if is_new {
             group.pass(200);
-            let slot = group.host(group.third).shard.slots.iter_mut().flatten().next().unwrap();
+            let slot =
+                group.host(group.third).shard.groups.slots.iter_mut().flatten().next().unwrap();
             let Phase::Running(Running::Raft(replica)) = &mut slot.phase else {
                 panic!("it has stopped")
             };

@@ -91,12 +91,12 @@ fn thousands_of_awake_groups_keep_their_leaders_with_few_ticks_and_still_fail_ov
             cluster.run(pause_ms);
         }
         for member in cluster.members.values() {
-            assert_eq!(member.shard.leading, member.shard.counts().leading);
+            assert_eq!(member.shard.ticks.leading, member.shard.reports().counts().leading);
         }
     }
     assert_eq!(cluster.elections(), elections);
     let follower = &mut cluster.members.get_mut(&NODES[1]).unwrap().shard;
-    between(400, follower.tick_groups().len(), 1_000);
+    between(400, follower.ticks.visit(&mut follower.ctx, &mut follower.groups).0.len(), 1_000);
     cluster.kill_a_leader();
     cluster.elect(GROUPS as u64, 15_000);
     cluster.run(3_000);
@@ -109,7 +109,7 @@ fn legacy_requests_and_responses_are_counted_by_their_receiver() {
     let mut settle = || {
         group.fill(2, 10);
         group.within(200, |it| it.hosts.values().all(|host| host.inbox.is_empty()));
-        let counted = group.hosts.values().map(|it| it.shard.counters().frames_received);
+        let counted = group.hosts.values().map(|it| it.shard.reports().counters().frames_received);
         (counted.sum::<u64>(), group.sent.len() as u64)
     };
     let (before, after) = (settle(), settle());

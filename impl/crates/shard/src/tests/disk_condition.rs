@@ -4,7 +4,8 @@ use super::parts::{LOCAL, context, first_time, shard, take_frames};
 use crate::{
     Millis,
     context::Context,
-    slowness::{SlowFollower, Slowness, Times},
+    disk::Times,
+    slowness::{SlowFollower, Slowness},
 };
 use roadstead_spec::{Incarnation, Index, NodeId, wire::body::NoSpace};
 use roadstead_store::{Local, Submission, Write, space::Room};
@@ -15,16 +16,16 @@ const TICKET: u64 = 5;
 fn submit(ctx: &mut Context, incarnation: u64) {
     let (incarnation, write) = (Incarnation(incarnation), Write::Compact { through: Index(0) });
     ctx.out.submissions = vec![Submission { local: LOCAL, incarnation, ticket: TICKET, write }];
-    ctx.time_a_write();
+    ctx.disk.time_a_write(ctx.now, &ctx.out.submissions);
 }
 
 /// Times a write of this duration. Unrelated ones complete meanwhile.
 fn is_slow_after(ctx: &mut Context, ms: u64) -> bool {
     submit(ctx, 1);
-    ctx.write_completed(LOCAL, TICKET - 1);
-    ctx.write_completed(Local(2), TICKET);
+    ctx.disk.on_completion(ctx.now, &ctx.options, LOCAL, TICKET - 1);
+    ctx.disk.on_completion(ctx.now, &ctx.options, Local(2), TICKET);
     ctx.now = ctx.now.plus(ms);
-    ctx.write_completed(LOCAL, TICKET);
+    ctx.disk.on_completion(ctx.now, &ctx.options, LOCAL, TICKET);
     ctx.disk.is_slow()
 }
 
@@ -41,7 +42,7 @@ fn a_suspected_disk_is_slow_once_consecutive_slow_writes_have_taken_two_timeouts
         (Some(10), &[30_000], false),
     ] {
         let mut ctx = context();
-        others_ms.into_iter().for_each(|ms| ctx.suspect_disk(ms));
+        others_ms.into_iter().for_each(|ms| ctx.disk.suspect(ctx.now, &ctx.options, ms));
         writes.iter().for_each(|ms| _ = is_slow_after(&mut ctx, *ms));
         assert_eq!(ctx.disk.is_slow(), expected, "{others_ms:?}, {writes:?}");
     }
@@ -54,12 +55,12 @@ fn a_disk_is_stalled_if_the_write_of_a_running_group_waits_too_long() {
         shard.ctx.options.timers.disk_stall = Duration::from_millis(700);
         submit(&mut shard.ctx, incarnation);
         let stalled = (1..20).find(|_| {
-            shard.tick_disk();
-            shard.has_slow_disk()
+            shard.resignations.tick(&mut shard.ctx, &mut shard.groups);
+            shard.reports().has_slow_disk()
         });
         assert_eq!(stalled, expected);
-        shard.ctx.write_completed(LOCAL, TICKET);
-        assert!(!shard.has_slow_disk());
+        shard.ctx.disk.on_completion(shard.ctx.now, &shard.ctx.options, LOCAL, TICKET);
+        assert!(!shard.reports().has_slow_disk());
     }
 }
 
@@ -108,7 +109,7 @@ fn a_full_disk_is_reported_to_peers_and_reports_expire() {
     for (room, is_full) in [(Room::Tight, false), (Room::Full, true)] {
         let (mut ctx, peer) = (shard().ctx, NodeId(2));
         ctx.space.set(ctx.now, room);
-        ctx.report_if_full();
+        ctx.space.report_if_full(ctx.options.node, &ctx.peers.links, &mut ctx.frames);
         assert!(
             take_frames(&mut ctx).iter().map(|it| it.0).eq(ctx
                 .peers
@@ -117,7 +118,7 @@ fn a_full_disk_is_reported_to_peers_and_reports_expire() {
                 .map(|it| it.0)
                 .filter(|_| is_full))
         );
-        ctx.peer_is_short(peer, NoSpace { appends: !is_full });
+        ctx.space.on_report(ctx.now, &ctx.options, peer, NoSpace { appends: !is_full });
         assert_eq!(ctx.space.is_full_at(peer, ctx.now), is_full);
         assert_eq!(first_time(&mut ctx, |ctx| !ctx.space.is_short_at(peer, ctx.now)), Some(500));
         assert!(!ctx.space.is_full_at(peer, ctx.now));

@@ -68,7 +68,7 @@ fn a_disk_that_runs_full_takes_only_what_makes_room(kind: Kind) {
         group.set_room(leader, room);
         assert_eq!(["a", "free"].map(|command| group.lacks_space(command)), refused, "{room:?}");
     }
-    assert_eq!(group.hosts[&leader].shard.counters().no_space, 3);
+    assert_eq!(group.hosts[&leader].shard.reports().counters().no_space, 3);
     group.rests_with(3);
 }
 

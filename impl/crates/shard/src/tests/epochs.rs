@@ -42,7 +42,7 @@ fn with_newcomer(limits: Limits) -> Group {
 
 impl Group {
     fn approvals(&self, node: u32) -> Approvals {
-        self.hosts[&NodeId(node)].shard.approvals(GROUP, false).unwrap()
+        self.hosts[&NodeId(node)].shard.reports().approvals(GROUP, false).unwrap()
     }
 
     /// These voters, under the keys that they have.
@@ -62,7 +62,8 @@ impl Group {
     }
 
     fn are_in(&self, epoch: u64, nodes: &[u32]) -> bool {
-        let of = |node: &u32| self.hosts[&NodeId(*node)].shard.approvals(GROUP, false).ok();
+        let of =
+            |node: &u32| self.hosts[&NodeId(*node)].shard.reports().approvals(GROUP, false).ok();
         nodes.iter().all(|node| of(node).is_some_and(|it| it.epoch == epoch))
     }
 
@@ -295,7 +296,7 @@ fn a_member_that_has_lost_data_signs_nothing_until_its_new_key_is_approved() {
 #[test]
 fn an_invitation_needs_a_quorum_of_known_keys_and_is_not_followed_twice() {
     let group = Group::new(Pbft);
-    let epochs = group.hosts[&NodeId(1)].shard.pbft(GROUP).unwrap().epochs().clone();
+    let epochs = group.hosts[&NodeId(1)].shard.groups.pbft(GROUP).unwrap().epochs().clone();
     let joins = |node, listed: &[u32], by: &[u32], genesis: &str| {
         let keys = Keyring::new(
             1,
@@ -380,7 +381,10 @@ fn no_member_is_ready_to_sleep_while_an_approval_is_pending() {
     let mut group = with_newcomer(Limits::default());
     let is_ready = |group: &mut Group, node| {
         let mut rest = None;
-        group.host(node).shard.with(super::parts::LOCAL, |member, ctx| rest = member.rest(ctx));
+        let shard = &mut group.host(node).shard;
+        shard
+            .groups
+            .with(&mut shard.ctx, super::parts::LOCAL, |member, ctx| rest = member.rest(ctx));
         rest.is_some()
     };
     assert_eq!(BACKUPS.map(|it| is_ready(&mut group, it)), [true; 3]);

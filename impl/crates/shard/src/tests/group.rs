@@ -140,7 +140,7 @@ impl Group {
     }
 
     pub(super) fn status(&self, node: NodeId) -> GroupStatus {
-        self.hosts[&node].shard.status(GROUP).unwrap()
+        self.hosts[&node].shard.reports().status(GROUP).unwrap()
     }
 
     /// The nodes that are connected.

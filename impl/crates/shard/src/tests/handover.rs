@@ -9,11 +9,12 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Cluster {
     fn leading(&self) -> Vec<u64> {
-        self.members.values().map(|member| member.shard.counts().leading).collect()
+        self.members.values().map(|member| member.shard.reports().counts().leading).collect()
     }
 
     fn busiest(&self) -> NodeId {
-        let leading = |(node, member): (&NodeId, &Member)| (member.shard.counts().leading, *node);
+        let leading =
+            |(node, member): (&NodeId, &Member)| (member.shard.reports().counts().leading, *node);
         self.members.iter().map(leading).max().expect("there are nodes").1
     }
 
@@ -101,7 +102,11 @@ fn leaders_spread_over_the_nodes() {
     cluster.elect(9, 10_000);
     cluster.come_back(NODES[1], gone);
     cluster.run(25_000);
-    assert_eq!(cluster.members[&NODES[1]].shard.counts().leading, 0, "it may be restarted again");
+    assert_eq!(
+        cluster.members[&NODES[1]].shard.reports().counts().leading,
+        0,
+        "it may be restarted again"
+    );
     cluster.run(10_000);
     assert_eq!(cluster.leading()[1], 3);
 }

@@ -30,7 +30,7 @@ on! {
 
 impl Group {
     pub(super) fn trouble(&self, node: NodeId) -> Option<Trouble> {
-        let slot = self.hosts[&node].shard.slots.iter().flatten().next().unwrap();
+        let slot = self.hosts[&node].shard.groups.slots.iter().flatten().next().unwrap();
         let crate::slot::Phase::Running(running) = &slot.phase else { panic!("it has stopped") };
         running.member().condition().trouble
     }
@@ -287,7 +287,7 @@ fn a_learner_that_is_cut_off_knows_no_leader() {
     group.host(leader).shard.change(now, GROUP, Index(0), goal).unwrap();
     group.pass(500);
     let knows = |group: &Group| {
-        (group.status(learner).leader, group.hosts[&learner].shard.counts().leaderless)
+        (group.status(learner).leader, group.hosts[&learner].shard.reports().counts().leaderless)
     };
     assert_eq!(knows(&group), (Some(leader.0), 0));
     group.disconnect(learner);

@@ -262,3 +262,9 @@ impl Host {
         }
     }
 }
+
+impl Shard {
+    pub(super) fn is_quiet(&self) -> bool {
+        crate::shutdown::is_quiet(&self.ctx, &self.groups)
+    }
+}

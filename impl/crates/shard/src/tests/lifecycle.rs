@@ -37,7 +37,7 @@ on! {
 
 /// Groups of a node: all, leading, leaderless, failed.
 fn counts(group: &Group, node: NodeId) -> [u64; 4] {
-    let counts = group.hosts[&node].shard.counts();
+    let counts = group.hosts[&node].shard.reports().counts();
     [counts.total, counts.leading, counts.leaderless, counts.failed]
 }
 
@@ -56,8 +56,11 @@ fn a_removed_group_answers_everybody_and_leaves_nothing(kind: Kind) {
     let read = group.read(leader, Linearizable);
     group.pass(5);
     let (now, shard) = (group.now, &mut group.host(leader).shard);
-    assert_eq!((shard.groups().collect(), shard.statuses().len()), (vec![GROUP], 1));
-    let (key, _) = shard.log_extent(GROUP).unwrap();
+    assert_eq!(
+        (shard.reports().groups().collect(), shard.reports().statuses().len()),
+        (vec![GROUP], 1)
+    );
+    let (key, _) = shard.reports().log_extent(GROUP).unwrap();
     shard.remove(now, GROUP);
     shard.destroy(key);
     assert_eq!(shard.take_snapshot(GROUP), Err(Rejection::NoSuchGroup));
@@ -126,7 +129,9 @@ fn the_legacy_header_is_named_where_it_keeps_a_group_from_its_quorum() {
     let (node, now, other) = (group.leader, group.now, GroupId::new(2).unwrap());
     group.host(node).shard.open(now, opening(2)).unwrap();
     group.pass(200);
-    let why = |group: &Group| group.hosts[&node].shard.status(other).unwrap().unavailable.unwrap();
+    let why = |group: &Group| {
+        group.hosts[&node].shard.reports().status(other).unwrap().unavailable.unwrap()
+    };
     assert!(why(&group).starts_with("PeerIsLegacy: nodes "));
     let upgraded = group.third;
     group.host(node).inbox.push(Input::PeerUp(upgraded));
@@ -143,7 +148,7 @@ fn a_node_that_ends_waits_for_what_has_begun(kind: Kind) {
     group.pass(5);
     let now = group.now;
     group.host(node).shard.end(now, Duration::from_secs(3));
-    between(90, group.within(120, |group| group.hosts[&node].shard.refuses()), 120);
+    between(90, group.within(120, |group| group.hosts[&node].shard.shutdown.refuses()), 120);
     group.pass(300);
     assert!(!has_ended(&group));
     group.hosts.values_mut().for_each(|host| host.applier_stalls = false);
@@ -198,7 +203,7 @@ fn frames_that_belong_to_no_group_are_counted_and_change_nothing() {
     frames[3].body.truncate(8);
     group.host(to).inbox.push(Input::PeerFrames { peer: from, frames });
     group.pass(20);
-    let counters = group.hosts[&to].shard.counters();
+    let counters = group.hosts[&to].shard.reports().counters();
     assert_eq!([counters.no_such_group, counters.wrong_incarnation, counters.malformed], [1, 1, 2]);
     assert_eq!(group.sent("NoSuchGroup").len(), 2);
     group.rests_with(0);
@@ -252,7 +257,7 @@ fn a_malformed_legacy_response_is_counted_and_closes_its_connection() {
     {
         header.term = u64::MAX;
     }
-    assert_eq!((host.turn(now).closes.len(), host.shard.counters().malformed), (1, 1));
+    assert_eq!((host.turn(now).closes.len(), host.shard.reports().counters().malformed), (1, 1));
 }
 
 #[test]

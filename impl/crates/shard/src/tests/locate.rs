@@ -109,7 +109,7 @@ fn only_a_valid_address_from_a_member_is_believed() {
     {
         let (shard, host_port) = (&mut group.host(CALLER).shard, host_port.to_owned());
         let located = Located { caller: CALLER, node: SOUGHT, version: 1, host_port, vote: None };
-        shard.on_located(LOCAL, NodeId(from), located);
+        shard.locator().on_located(LOCAL, NodeId(from), located);
         assert_eq!(shard.ctx.out.lifecycle.pop().is_some(), is_believed);
     }
 }
@@ -128,7 +128,11 @@ fn a_member_reveals_only_newer_addresses_and_only_within_its_group() {
         let shard = &mut group.host(NodeId(2)).shard;
         shard.set_address(NodeId(9), Some(WRONG.to_owned()));
         take_frames(&mut shard.ctx);
-        shard.on_locate(LOCAL, NodeId(from), Locate { caller: CALLER, node: NodeId(node), known });
+        shard.locator().on_locate(
+            LOCAL,
+            NodeId(from),
+            Locate { caller: CALLER, node: NodeId(node), known },
+        );
         let mut found = Vec::from_iter(take_frames(&mut shard.ctx).iter().map(|it| it.0));
         found.sort_unstable();
         assert_eq!(found, receivers);

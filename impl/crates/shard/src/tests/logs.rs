@@ -109,7 +109,7 @@ fn an_operator_has_a_log_compacted(kind: Kind) {
         group.pass(500);
     }
     let host = &group.hosts[&leader];
-    let (_, extent) = host.shard.log_extent(GROUP).unwrap();
+    let (_, extent) = host.shard.reports().log_extent(GROUP).unwrap();
     assert_eq!((extent.first, extent.commit), (extent.last.next(), extent.last));
     assert_eq!(host.lifecycle.last(), Some(&Lifecycle::SnapshotTaken(GROUP, extent.last)));
     group.rests_with(3);

@@ -180,10 +180,10 @@ fn leadership_stays_if_no_voter_reaches_more() {
 fn a_dead_follower_wakes_no_group() {
     let mut group = reporting(3);
     let leader = group.leader;
-    let wakes = group.host(leader).shard.counters().wakes;
+    let wakes = group.host(leader).shard.reports().counters().wakes;
     group.disconnect(group.follower);
     group.keeps_its_leader();
-    assert_eq!(group.host(leader).shard.counters().wakes, wakes);
+    assert_eq!(group.host(leader).shard.reports().counters().wakes, wakes);
 }
 
 #[test]

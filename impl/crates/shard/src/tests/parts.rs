@@ -41,7 +41,7 @@ fn started(kind: Kind, node: NodeId) -> Shard {
 /// The replica of [`shard`].
 pub(crate) fn raft_replica() -> (Context, raft::Replica) {
     let mut shard = shard();
-    let phase = shard.slots.pop().flatten().unwrap().phase;
+    let phase = shard.groups.slots.pop().flatten().unwrap().phase;
     let Phase::Running(Running::Raft(replica)) = phase else { panic!("not running") };
     (shard.ctx, *replica)
 }
@@ -49,7 +49,7 @@ pub(crate) fn raft_replica() -> (Context, raft::Replica) {
 /// One of four connected members of a new PBFT group. Node 1 is the primary.
 pub(crate) fn pbft_replica(node: u32) -> (Context, pbft::Replica) {
     let mut shard = started(Kind::Pbft, NodeId(node));
-    let phase = shard.slots.pop().flatten().unwrap().phase;
+    let phase = shard.groups.slots.pop().flatten().unwrap().phase;
     let Phase::Running(Running::Pbft(replica)) = phase else { panic!("not running") };
     (shard.ctx, *replica)
 }

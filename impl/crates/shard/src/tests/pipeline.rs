@@ -53,7 +53,7 @@ impl Group {
     }
 
     fn forgeries(&self) -> u64 {
-        self.hosts[&BACKUP].shard.counters().malformed
+        self.hosts[&BACKUP].shard.reports().counters().malformed
     }
 
     /// A proposal with two PREPAREs.

@@ -28,7 +28,7 @@ impl Group {
     }
 
     fn elections_of(&self, node: NodeId) -> u64 {
-        self.hosts[&node].shard.counters().elections
+        self.hosts[&node].shard.reports().counters().elections
     }
 }
 

@@ -21,7 +21,7 @@ on! {
 }
 
 fn asleep(shard: &Shard) -> u64 {
-    shard.counters().sleeps - shard.counters().wakes
+    shard.reports().counters().sleeps - shard.reports().counters().wakes
 }
 
 fn all_sleep(group: &Group) -> bool {
@@ -178,7 +178,7 @@ fn a_leader_does_not_sleep_while_it_sees_a_follower_as_behind() {
 /// Lets time pass as if the leader's node led many awake groups.
 fn pass_among_many(group: &mut Group, ms: u64) {
     for _ in 0..ms / STEP_MS {
-        group.host(group.leader).shard.leading = 1_000;
+        group.host(group.leader).shard.ticks.leading = 1_000;
         group.pass(STEP_MS);
     }
 }

@@ -57,7 +57,7 @@ fn requests_are_served_without_a_timer_and_counted(kind: Kind) {
         assert_eq!(group.count(read, 60), count);
     }
     let shard = &group.hosts[&leader].shard;
-    let (counters, took) = (shard.counters(), shard.latencies());
+    let (counters, took) = (shard.reports().counters(), shard.reports().latencies());
     let writes = if kind == Kind::Pbft { 2 } else { 4 };
     assert_eq!((counters.writes, counters.queries), (writes, 4));
     assert_eq!([counters.busy, counters.no_space, counters.dropped, counters.malformed], [0; 4]);
@@ -83,7 +83,7 @@ fn writes_of_one_turn_share_their_messages(kind: Kind) {
     let mut group = Group::new(kind);
     let (leader, follower) = (group.leader, group.follower);
     let counted = |group: &Group| {
-        let counters = group.hosts[&leader].shard.counters();
+        let counters = group.hosts[&leader].shard.reports().counters();
         (counters.messages_sent, counters.frames_received)
     };
     group.within(200, |group| group.hosts.values().all(|host| host.inbox.is_empty()));
@@ -142,7 +142,7 @@ fn what_waits_is_bounded(kind: Kind) {
         (queues.writes, queues.write_bytes as usize, queues.reads),
         (5, group_write_bytes, 2)
     );
-    assert_eq!(group.hosts[&leader].shard.counters().busy, 3);
+    assert_eq!(group.hosts[&leader].shard.reports().counters().busy, 3);
     assert!(!group.hosts[&leader].shard.is_quiet());
     group.rests_with(5);
 }
@@ -169,7 +169,7 @@ fn a_disk_that_is_behind_refuses_large_writes_first(kind: Kind) {
             (last, Some(leader.0)),
             "it hears heartbeats alone"
         );
-        assert!(group.hosts[&follower].shard.counters().dropped > 0);
+        assert!(group.hosts[&follower].shard.reports().counters().dropped > 0);
     }
     group.host(follower).backlog = Backlog::Light;
     group.rests_with(3);
@@ -315,7 +315,7 @@ fn forwarded_writes_are_bounded(kind: Kind) {
     let (leader, follower) = (group.leader, group.follower);
     let writes = [(); 3].map(|()| group.write(follower, "a"));
     assert_eq!(writes.map(|write| is_busy(group.answer(write, 60))), [false, false, true]);
-    assert_eq!(group.hosts[&follower].shard.counters().busy, 1);
+    assert_eq!(group.hosts[&follower].shard.reports().counters().busy, 1);
     let write = group.write(follower, "b");
     group.pass(5);
     assert!(!group.hosts[&follower].shard.is_quiet());
@@ -337,7 +337,7 @@ fn forwarded_bytes_are_bounded(kind: Kind) {
         let writes = [6, 5, 4].map(|bytes| group.write(group.follower, vec![0; bytes]));
         assert_eq!(writes.map(|write| is_busy(group.answer(write, 60))), [false, true, false]);
     }
-    assert_eq!(group.hosts[&group.follower].shard.counters().busy, 2);
+    assert_eq!(group.hosts[&group.follower].shard.reports().counters().busy, 2);
     group.rests_with(4);
 }
 

@@ -13,7 +13,11 @@ fn a_client_cannot_reach_a_reserved_generation() {
     for (generation, expected) in [(Some(1), &refused), (Some(2), &reached), (None, &reached)] {
         shard.set_reserved(generation.map(|it| (GROUP, it)).into_iter().collect());
         let (operation, reply) = (Operation::Write("a".into()), ReplyTo::Local(1));
-        shard.request(Origin::Client, GROUP, Request { operation, deadline: Millis(100), reply });
+        shard.requests().request(
+            Origin::Client,
+            GROUP,
+            Request { operation, deadline: Millis(100), reply },
+        );
         assert_eq!(shard.ctx.out.local.pop().map(|it| it.1).as_ref(), Some(expected));
     }
 }

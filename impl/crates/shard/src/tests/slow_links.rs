@@ -52,7 +52,7 @@ fn write_steadily(group: &mut Group, writes: usize, pause_ms: u64) {
 }
 
 fn alarms(group: &Group) -> Vec<Alarm> {
-    group.hosts.values().flat_map(|host| host.shard.falling_behind()).collect()
+    group.hosts.values().flat_map(|host| host.shard.reports().falling_behind()).collect()
 }
 
 /// Each frame takes longer than an election timeout.
@@ -180,7 +180,8 @@ fn a_long_round_trip_does_not_limit_a_snapshot(kind: Kind) {
 fn a_transfer_survives_a_reconnect(kind: Kind) {
     let mut group = left_behind(kind, short_logs(), 40, 1_000);
     group.pass(2_000);
-    let transfers = Vec::from_iter(group.hosts.values().flat_map(|host| host.shard.transfers()));
+    let transfers =
+        Vec::from_iter(group.hosts.values().flat_map(|host| host.shard.reports().transfers()));
     let [transfer] = &transfers[..] else { panic!("{transfers:?}") };
     assert_eq!((transfer.to, &*transfer.phase), (group.third.0, "snapshot"));
     between(1_000_000, transfer.sent_bytes, 2_000_000);
@@ -190,7 +191,7 @@ fn a_transfer_survives_a_reconnect(kind: Kind) {
     group.level(4_000);
     assert_eq!(group.hosts[&group.third].asked("StageBegin"), 1);
     group.pass(1_000);
-    assert!(group.hosts.values().all(|host| host.shard.transfers().is_empty()));
+    assert!(group.hosts.values().all(|host| host.shard.reports().transfers().is_empty()));
 }
 
 fn a_member_that_dies_after_a_short_transfer_retains_no_log(kind: Kind) {

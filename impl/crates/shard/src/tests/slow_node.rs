@@ -4,7 +4,7 @@ use super::{
     Cluster, NODES, STEP_MS,
     group::{Group, Kind, on},
 };
-use crate::{Input, Operation, ReplyTo, Request, disk::RESIGNATIONS_MAX};
+use crate::{Input, Operation, ReplyTo, Request, resignations::RESIGNATIONS_MAX};
 use roadstead_spec::{Index, NodeId};
 use roadstead_store::{Local, Submission, Write, space::Room};
 
@@ -19,7 +19,7 @@ fn asleep(groups: i32) -> Cluster {
 }
 
 fn leading(cluster: &Cluster) -> u64 {
-    cluster.members[&SLOW].shard.counts().leading
+    cluster.members[&SLOW].shard.reports().counts().leading
 }
 
 /// Syncs that these nodes begin meanwhile take `sync_ms`.
@@ -40,7 +40,7 @@ fn pass(cluster: &mut Cluster, ms: u64, slow: &[NodeId], sync_ms: u64) {
 /// Writes to one group that `leader` leads.
 fn write(cluster: &mut Cluster, leader: NodeId) {
     let member = cluster.members.get_mut(&leader).unwrap();
-    let group = member.shard.led_groups("kv")[0].0;
+    let group = member.shard.reports().led_groups("kv")[0].0;
     let (operation, deadline) = (Operation::Write("a".into()), cluster.now.plus(8_000));
     let request = Request { operation, deadline, reply: ReplyTo::Nobody };
     member.inbox.push(Input::Local { group, request });

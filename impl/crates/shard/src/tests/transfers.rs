@@ -82,7 +82,7 @@ fn a_transfer_that_stands_still_is_given_up(kind: Kind) {
     group.lose(move |sent| [chunk, "Probe", "Ask"].contains(&&*sent.name));
     group.pass(50);
     let sender = group.sent(chunk)[0].from;
-    let age = |group: &Group| group.hosts[&sender].shard.transfers()[0].seconds;
+    let age = |group: &Group| group.hosts[&sender].shard.reports().transfers()[0].seconds;
     let given_up = |group: &Group| group.hosts[&receiver].asked("StageAbort");
     // PBFT turns to another member sooner, since this one may be faulty.
     let seconds = if kind == Kind::Raft { 60 } else { 10 };
@@ -99,7 +99,7 @@ fn a_transfer_that_stands_still_is_given_up(kind: Kind) {
     }
     group.pass(400);
     assert_eq!(given_up(&group), 1);
-    assert!(group.hosts[&sender].shard.transfers().iter().all(|it| it.seconds < 1.0));
+    assert!(group.hosts[&sender].shard.reports().transfers().iter().all(|it| it.seconds < 1.0));
     group.lose(|_| false);
     group.level(25_000);
     group.rests_with(WRITES as u64);

@@ -134,7 +134,7 @@ fn a_silent_primary_is_replaced_after_one_timeout() {
     let write = group.write(third, "a");
     between(900, group.within(1_200, |group| group.leads().is_some()), 1_200);
     assert_eq!((group.count(write, 60), view(&group)), (2, 2));
-    assert_eq!(group.hosts[&third].shard.counters().elections, 1);
+    assert_eq!(group.hosts[&third].shard.reports().counters().elections, 1);
     assert_eq!(["ViewChange", "NewView"].map(|name| group.sent(name).len()), [6, 2]);
     group.pass(1_000);
     group.connect(old);

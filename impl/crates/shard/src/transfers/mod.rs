@@ -13,7 +13,7 @@ pub(crate) mod stream;
 mod tests;
 mod window;
 
-use crate::{Shard, context::Context, timers::Millis};
+use crate::{context::Context, timers::Millis};
 use roadstead_applier::VIEWS_MAX;
 use roadstead_spec::NodeId;
 use roadstead_store::prefix::Local;
@@ -244,18 +244,12 @@ impl Transfers {
     pub(crate) fn end_group(&mut self, local: Local) {
         self.peers.values_mut().for_each(|peer| peer.end(local));
     }
-}
 
-impl Shard {
-    /// Calls the groups whose turn has come.
-    pub(crate) fn run_transfers(&mut self) {
-        while let Some(Id { peer, local }) = self.ctx.next_transfer() {
-            let size = self.slot_at(local).and_then(|slot| Some(slot.size.as_ref()?.bytes()));
-            let of_peer = self.ctx.transfers.peers.get_mut(&peer);
-            if let Some(transfer) = of_peer.and_then(|it| it.transfers.get_mut(&local)) {
-                transfer.estimate = transfer.estimate.or(size);
-            }
-            self.with(local, |member, ctx| member.resume_transfer(ctx, peer));
+    /// Notes the size of a group's state, unless its transfer has an estimate already.
+    pub(crate) fn estimate(&mut self, id: Id, size: Option<u64>) {
+        let peer = self.peers.get_mut(&id.peer);
+        if let Some(transfer) = peer.and_then(|it| it.transfers.get_mut(&id.local)) {
+            transfer.estimate = transfer.estimate.or(size);
         }
     }
 }

@@ -1,9 +1,6 @@
 //! Keeps the entries that a replica needs to catch up from being compacted, within bounds.
 
-use crate::{
-    Shard,
-    context::{Context, Quotas},
-};
+use crate::context::{Context, Quotas};
 use roadstead_spec::Index;
 use roadstead_store::LogSize;
 
@@ -23,10 +20,9 @@ pub(crate) struct Budget {
     retained_bytes: u64,
 }
 
-impl Shard {
-    /// The disk has so many free bytes beyond its reserve.
-    pub const fn set_spare_space(&mut self, bytes: u64) {
-        self.ctx.quotas.retention.spare_bytes = Some(bytes);
+impl Budget {
+    pub(crate) const fn set_spare(&mut self, bytes: u64) {
+        self.spare_bytes = Some(bytes);
     }
 }
 

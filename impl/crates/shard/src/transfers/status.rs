@@ -1,9 +1,10 @@
 //! Reports the progress of transfers, and raises an alarm if a peer cannot catch up.
 
 use super::{Id, Margin, Phase, Transfer, Transfers};
-use crate::{Shard, timers::Millis};
+use crate::{options::ShardOptions, timers::Millis};
 use roadstead_base::api_types::{Alarm, TransferStatus};
-use roadstead_spec::NodeId;
+use roadstead_spec::{GroupId, NodeId};
+use roadstead_store::Local;
 
 /// Election timeouts over which the growth of a peer's backlog is measured.
 const PERIOD_TIMEOUTS: u64 = 10;
@@ -80,48 +81,58 @@ impl Transfers {
     pub(crate) fn paced(&mut self, peer: NodeId) {
         self.peers.entry(peer).and_modify(|peer| peer.trend.growth = 0);
     }
-}
 
-impl Shard {
-    /// What this node sends to replicas that are catching up, running transfers first.
-    pub fn transfers(&self) -> Vec<TransferStatus> {
-        let ctx = &self.ctx;
-        let peers = ctx.transfers.peers.iter().filter(|(node, _)| **node != ctx.options.node);
+    /// Running transfers first. `replica` gives a group's id, and the size of its state if known.
+    pub(crate) fn statuses(
+        &self,
+        now: Millis,
+        options: &ShardOptions,
+        replica: impl Fn(Local) -> Option<(GroupId, Option<u64>)>,
+    ) -> Vec<TransferStatus> {
+        let peers = self.peers.iter().filter(|(node, _)| **node != options.node);
         let all = peers.flat_map(|(to, peer)| peer.transfers.values().map(move |it| (*to, it)));
         // A busy follower is often behind for a moment.
         let mut all = Vec::from_iter(all.filter(|(_, it)| {
-            it.phase != Phase::Log || ctx.now.since(it.started) >= ctx.election_ms()
+            it.phase != Phase::Log || now.since(it.started) >= options.election_ms()
         }));
         all.sort_unstable_by_key(|(to, it)| (it.phase, *to, it.rank));
-        all.into_iter().take(REPORTED_MAX).filter_map(|(to, it)| self.describe(to, it)).collect()
+        let describe = |(to, it): (NodeId, &Transfer)| {
+            Some(it.describe(now, (options.node, to), replica(it.rank.2)?))
+        };
+        all.into_iter().take(REPORTED_MAX).filter_map(describe).collect()
     }
 
-    fn describe(&self, to: NodeId, transfer: &Transfer) -> Option<TransferStatus> {
-        let slot = self.slot_at(transfer.rank.2)?;
-        let estimate = transfer.estimate.or_else(|| Some(slot.size.as_ref()?.bytes()));
-        let estimate = estimate.map(|bytes| bytes.max(transfer.snapshot_bytes));
-        let (phase, snapshot_bytes) = match transfer.phase {
+    pub(crate) fn alarms(&self, now: Millis) -> impl Iterator<Item = Alarm> {
+        self.peers.iter().filter_map(move |(node, peer)| {
+            let (raised, rate) = peer.trend.alarm?;
+            let mut alarm = Alarm::new(Alarm::FALLING_BEHIND, node.0);
+            alarm.seconds = now.since(raised) as f64 / 1000.0;
+            alarm.reason = explain(*node, rate);
+            Some(alarm)
+        })
+    }
+}
+
+impl Transfer {
+    fn describe(
+        &self,
+        now: Millis,
+        (from, to): (NodeId, NodeId),
+        (group, size): (GroupId, Option<u64>),
+    ) -> TransferStatus {
+        let estimate = self.estimate.or(size);
+        let estimate = estimate.map(|bytes| bytes.max(self.snapshot_bytes));
+        let (phase, snapshot_bytes) = match self.phase {
             Phase::Queued => (TransferStatus::QUEUED, estimate),
             Phase::Snapshot => (TransferStatus::SNAPSHOT, estimate),
             Phase::Log => (TransferStatus::LOG, None),
         };
         let mut status = TransferStatus::default();
-        (status.group, status.phase) = (slot.record.group.get(), phase.to_owned());
-        (status.from, status.to) = (self.ctx.options.node.0, to.0);
-        (status.sent_bytes, status.snapshot_bytes) = (transfer.snapshot_bytes, snapshot_bytes);
-        status.log_bytes = transfer.log_bytes.unwrap_or_default();
-        status.seconds = self.ctx.now.since(transfer.started) as f64 / 1000.0;
-        Some(status)
-    }
-
-    /// An alarm for each peer that receives more slowly than its groups take writes.
-    pub fn falling_behind(&self) -> impl Iterator<Item = Alarm> {
-        self.ctx.transfers.peers.iter().filter_map(|(node, peer)| {
-            let (raised, rate) = peer.trend.alarm?;
-            let mut alarm = Alarm::new(Alarm::FALLING_BEHIND, node.0);
-            alarm.seconds = self.ctx.now.since(raised) as f64 / 1000.0;
-            alarm.reason = explain(*node, rate);
-            Some(alarm)
-        })
+        (status.group, status.phase) = (group.get(), phase.to_owned());
+        (status.from, status.to) = (from.0, to.0);
+        (status.sent_bytes, status.snapshot_bytes) = (self.snapshot_bytes, snapshot_bytes);
+        status.log_bytes = self.log_bytes.unwrap_or_default();
+        status.seconds = now.since(self.started) as f64 / 1000.0;
+        status
     }
 }

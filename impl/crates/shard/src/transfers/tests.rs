@@ -320,9 +320,9 @@ fn the_status_lists_running_transfers_first_and_omits_brief_lags() {
     transfers.observe_log(Millis(0), own, None);
     transfers.observe_log(Millis(500), log, Some(30));
     transfers.queue_snapshot(Millis(1_000), queued, USUAL);
-    assert_eq!(shard.transfers().len(), 2);
+    assert_eq!(shard.reports().transfers().len(), 2);
     shard.ctx.now = Millis(1_500);
-    let all = shard.transfers();
+    let all = shard.reports().transfers();
     let all = all.iter().map(|it| (it.to, &*it.phase, it.sent_bytes, it.log_bytes, it.seconds));
     let expected = [
         (4, TransferStatus::SNAPSHOT, 70, 0, 1.5),
@@ -356,7 +356,7 @@ fn an_alarm_reports_how_fast_the_backlog_has_grown_over_ten_timeouts() {
             ctx.transfers.paced(PEER);
         }
         ctx.tick_transfers();
-        let alarm = shard.falling_behind().next();
+        let alarm = shard.reports().falling_behind().next();
         assert_eq!(alarm.as_ref().map(|it| it.seconds), expected.map(|it| it.0), "at {now}");
         assert!(
             alarm.zip(expected).is_none_or(|(it, (_, rate))| it.reason.contains(rate)),
@@ -365,5 +365,5 @@ fn an_alarm_reports_how_fast_the_backlog_has_grown_over_ten_timeouts() {
     }
     shard.ctx.peers.links.clear();
     shard.ctx.tick_transfers();
-    assert_eq!(shard.falling_behind().count(), 0);
+    assert_eq!(shard.reports().falling_behind().count(), 0);
 }

@@ -109,7 +109,8 @@ fn a_complaint_is_repeated_to_a_member_in_an_older_view_during_a_view_change() {
 
 #[test]
 fn the_status_says_why_there_is_no_leader() {
-    let mut status = crate::tests::parts::shard().status(roadstead_spec::GroupId::DEFAULT).unwrap();
+    let mut status =
+        crate::tests::parts::shard().reports().status(roadstead_spec::GroupId::DEFAULT).unwrap();
     for (absent, is_cut_off, entered, is_unserved, why) in [
         (3, true, true, false, "not reachable: 3, 4"),
         (4, true, true, false, "fewer are responding"),

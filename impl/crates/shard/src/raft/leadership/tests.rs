@@ -1,9 +1,10 @@
 //! When a peer counts as a transfer target.
 
-use super::{Millis, NodeId, may_lead, transfer_to};
+use super::{NodeId, may_lead, transfer_to};
 use crate::{
     leadership::{NotPassedOn, TransferTargets},
     raft::tests::leader,
+    timers::Millis,
 };
 
 const PEER: NodeId = NodeId(2);
@@ -47,11 +48,11 @@ fn an_operator_learns_why_a_target_is_unfit() {
 #[test]
 fn each_group_is_offered_once_to_a_returned_peer_even_if_that_takes_several_ticks() {
     let mut shard = crate::tests::parts::shard();
-    shard.slots.resize_with(crate::pace::LOOKS_MAX + 1, || None);
+    shard.groups.slots.resize_with(crate::pace::LOOKS_MAX + 1, || None);
     shard.ctx.leadership.targets.up(Millis(0), PEER, true);
     shard.ctx.now = Millis(30_000);
     for next in [Some(crate::pace::LOOKS_MAX), None] {
-        shard.rebalance_leaders();
+        crate::rebalancing::tick(&mut shard.ctx, &mut shard.groups);
         assert_eq!(shard.ctx.leadership.targets.back.get(&PEER).map(|it| it.next_place), next);
     }
 }

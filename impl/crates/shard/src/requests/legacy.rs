@@ -1,18 +1,22 @@
 //! Answers requests to group 0 on inbound connections with NuRaft's header (version 0).
 
-use super::answer_order::{Owed, Seat, round_of};
+use super::RequestHandler;
 use crate::{
-    Shard,
-    context::{Context, PeerNodes},
+    context::Context,
+    halt::Halt,
     io::{Operation, Origin, ReplyTo, Request},
+    legacy::answer_order::{Owed, Seat, round_of},
     raft::{Replica, core::Core, records::received, space},
+    slot::Phase,
 };
+use bytes::Bytes;
 use roadstead_base::{
     close::CloseReason,
     frame::{ConnId, Frame},
 };
 use roadstead_spec::{
-    GroupId, NodeId, Term,
+    GroupId, Index, NodeId, Term,
+    outbox::Ticket,
     raft::Message,
     wire::{
         Header, LegacyRequest, Limits, MessageType,
@@ -23,7 +27,7 @@ use roadstead_spec::{
         },
     },
 };
-use roadstead_store::prefix::Local;
+use roadstead_store::{Protocol, Submission, Write, prefix::Local};
 
 /// One request on its way through the shard.
 struct Asked<'a> {
@@ -33,11 +37,11 @@ struct Asked<'a> {
     frame: &'a Frame,
 }
 
-impl Shard {
+impl RequestHandler<'_> {
     /// Requests in the order of the wire. Without `peer`: of a client or unidentified connection.
     pub(crate) fn legacy_request(&mut self, conn: ConnId, peer: Option<NodeId>, frame: &Frame) {
         let Header::LegacyRequest(header) = &frame.header else { return };
-        if self.ctx.peers.legacy.closing.contains(&conn) {
+        if self.ctx.peers.legacy.is_closing(conn) {
             return;
         }
         self.ctx.reports.counters.frames_received += 1;
@@ -65,9 +69,9 @@ impl Shard {
             self.met_nuraft(peer);
         }
         let question = question?;
-        let local = self.legacy_group();
+        let local = self.groups.legacy_group(self.ctx);
         if let Some(local) = local {
-            self.with(local, |_, _| {}); // the view is of this moment
+            self.groups.with(self.ctx, local, |_, _| {}); // the view is of this moment
         }
         let view = self.ctx.peers.legacy.view;
         let asker = asked.seat.asker;
@@ -89,16 +93,18 @@ impl Shard {
             (Question::Message { message: Message::PreVote { .. }, .. }, _, None) => {
                 self.legacy_ready(asked, Answer::stranger(asker, Term(asked.header.term)));
             }
-            (Question::Notice, Some(local), Some(_)) => self.with_raft(local, |replica, ctx| {
-                ctx.peers.legacy.ready(asked.seat, Answer::notice(asker, standing(replica)));
-            }),
+            (Question::Notice, Some(local), Some(_)) => {
+                self.groups.with_raft(self.ctx, local, |replica, ctx| {
+                    ctx.peers.legacy.ready(asked.seat, Answer::notice(asker, standing(replica)));
+                })
+            }
             (Question::Message { message, payloads }, Some(local), Some(peer)) => {
-                self.with_raft(local, |replica, ctx| {
+                self.groups.with_raft(self.ctx, local, |replica, ctx| {
                     outcome = asked.message(ctx, replica, peer, message, &payloads)
                 });
             }
             (Question::Chunk { chunk, members }, Some(local), Some(peer)) => {
-                self.with_raft(local, |replica, ctx| {
+                self.groups.with_raft(self.ctx, local, |replica, ctx| {
                     outcome = asked.chunk(ctx, replica, peer, &chunk, &members)
                 });
             }
@@ -107,12 +113,6 @@ impl Shard {
             (_, _, None) => return Err(CloseReason::UnknownPeer(asker.into())),
         }
         outcome
-    }
-
-    /// Group 0 as version 0 means it: its first incarnation.
-    pub(crate) fn legacy_group(&mut self) -> Option<Local> {
-        let local = self.registry.route_any(GroupId::DEFAULT, self.ctx.now.0).ok().copied();
-        local.filter(|_| !self.ctx.peers.legacy.is_reincarnated)
     }
 
     fn legacy_ready(&mut self, asked: &Asked<'_>, answer: Answer) {
@@ -143,7 +143,7 @@ impl Shard {
     ) -> Answer {
         let mut answer = Answer::membership(request, None, ResultCode::FAILED);
         let Some(local) = local else { return answer };
-        self.with_raft(local, |replica, _| {
+        self.groups.with_raft(self.ctx, local, |replica, _| {
             let (core, leader) = (&replica.core, replica.core.state.leader());
             let code = match (core.leads(), request, is_voter(core, server)) {
                 (false, ..) => ResultCode::NOT_LEADER,
@@ -156,18 +156,27 @@ impl Shard {
         answer
     }
 
-    /// Writes out the requests and answers that are ready.
-    pub(crate) fn legacy_flush(&mut self) {
-        if self.ctx.peers.legacy.is_idle() {
+    /// A request came in the name of `peer` that only a NuRaft leader sends. Group 0 stops, durably.
+    /// A member that cannot follow must not look healthy: an operator who replaces one server after
+    /// the other would lose the cluster's log.
+    fn met_nuraft(&mut self, peer: NodeId) {
+        // Such a peer has proved to be a Roadstead node: the request is another's, or a lie.
+        if self.ctx.peers.links.contains(&peer) || self.ctx.peers.may_lie.contains(&peer) {
             return;
         }
-        let node = self.ctx.options.node;
-        let Context { peers: PeerNodes { legacy, .. }, out, .. } = &mut self.ctx;
-        if legacy.view.is_none() {
-            // Group 0 has stopped here, or never ran.
-            legacy.close_waiting(out, None, CloseReason::NoGroupZero);
+        let Some(local) = self.groups.legacy_group(self.ctx) else { return };
+        let Some(slot) = self.groups.slot_mut(local) else { return };
+        let is_alive = matches!(slot.phase, Phase::Opening(_) | Phase::Running(_));
+        if !is_alive || slot.record.protocol != Protocol::Raft {
+            return;
         }
-        legacy.flush(node, out);
+        tracing::warn!(%peer, "the peer is a NuRaft server, and leads group 0");
+        slot.fail(self.ctx, Halt::MetNuRaft);
+        self.ctx.peers.legacy.follow(GroupId::DEFAULT, None);
+        // See `Recovered::has_met_nuraft`.
+        let write = Write::Keep { record: Bytes::from_static(b"nuraft"), since: Index(0) };
+        let (incarnation, ticket) = (slot.key.incarnation, Ticket::NONE.0);
+        self.ctx.out.submissions.push(Submission { local, incarnation, ticket, write });
     }
 }
 

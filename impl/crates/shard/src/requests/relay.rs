@@ -1,11 +1,7 @@
 //! Routes a node's requests to a local group, through a peer to a remote one, or to the peer itself.
 
-use crate::{
-    Shard,
-    forwards::Hop,
-    io::{Operation, Origin, PeerCall, ReplyTo, Request},
-    timers::Millis,
-};
+use super::RequestHandler;
+use crate::io::{Operation, Origin, PeerCall, ReplyTo, Request};
 use bytes::Bytes;
 use roadstead_base::{
     frame::Frame,
@@ -13,7 +9,7 @@ use roadstead_base::{
     response::{Rejection, Response},
 };
 use roadstead_spec::{
-    GroupId, Index, NodeId, Term,
+    GroupId, NodeId, Term,
     wire::{
         ExtendedHeader, WireError,
         body::{self, ClientResponse, ForwardResponse, Purpose, Relay, RelayKind},
@@ -23,68 +19,9 @@ use roadstead_spec::{
 /// Surveys that one turn answers. Each may look at thousands of groups.
 const SURVEYS_MAX: usize = 16;
 
-impl Shard {
-    /// Peers that ask for [`Relay::USERS`] reach this group.
-    pub fn set_default_group(&mut self, group: GroupId) {
-        self.default_group = Some(group);
-    }
-
-    /// Whether frames can be sent to a peer.
-    pub fn is_connected_to(&self, peer: NodeId) -> bool {
-        self.ctx.peers.links.contains(&peer)
-    }
-
-    /// Whether a request can be relayed to some peer. That comes later than its connection.
-    pub fn can_relay(&self) -> bool {
-        !self.ctx.peers.links.is_empty()
-    }
-
-    /// Hands a request to this node's member of a group, or to a peer.
-    /// A stale read is one about the member that is asked, and never goes on to the leader.
-    pub fn request_as_node(
-        &mut self,
-        now: Millis,
-        via: Option<Hop>,
-        group: GroupId,
-        request: Request,
-    ) {
-        self.ctx.now = now;
-        if let Some(hop) = via {
-            let own = self.slot(group).filter(|it| !it.is_removed()).map(|it| it.key.incarnation);
-            if let Err(rejection) = self.ctx.relay(hop, (group, own), &request, Index(0)) {
-                self.ctx.reject(group, request.reply, rejection);
-            }
-            return;
-        }
-        if let ReplyTo::Local(token) = request.reply {
-            self.ctx.requests.own_requests.insert(token);
-        }
-        self.request(Origin::Node, group, request);
-    }
-
-    /// Responds to a peer's call, with the next turn.
-    pub fn respond(&mut self, call: PeerCall, response: Response) {
-        self.ctx.reply(call.group, call.reply, response);
-    }
-
-    /// The questions that peers have put to this node since the last call.
-    pub fn take_surveys(&mut self) -> Vec<(ReplyTo, Bytes)> {
-        std::mem::take(&mut self.surveys)
-    }
-
-    /// Answers one of them, with the next turn.
-    pub fn answer_survey(&mut self, reply: ReplyTo, answer: Option<Bytes>) {
-        let unknown = || {
-            Response::Rejected(Rejection::Malformed(
-                "unsupported status query from a peer".to_owned(),
-            ))
-        };
-        let answered = |answer| Response::Answered { applied: Index(0), term: Term(0), answer };
-        self.ctx.reply(Relay::USERS, reply, answer.map_or_else(unknown, answered));
-    }
-
+impl RequestHandler<'_> {
     /// A frame with [`Relay::INCARNATION`]: a relayed request, or the answer to one.
-    pub(super) fn relay_frame(&mut self, peer: NodeId, header: &ExtendedHeader, frame: &Frame) {
+    pub(crate) fn relay_frame(&mut self, peer: NodeId, header: &ExtendedHeader, frame: &Frame) {
         let is_sound = match RelayKind::of(header.message_type) {
             Some(kind) => self.relayed(kind, peer, header, frame),
             None => self.relay_answered(peer, header, frame),
@@ -105,7 +42,7 @@ impl Shard {
         let reply =
             ReplyTo::Peer { node, boot: relay.origin_boot, request: relay.request, incarnation };
         if let Some(wanted) = routing.and_then(|it| it.incarnation)
-            && self.slot(header.group).is_none_or(|slot| slot.key.incarnation.0 != wanted)
+            && self.groups.slot(header.group).is_none_or(|slot| slot.key.incarnation.0 != wanted)
         {
             self.ctx.reject(header.group, reply, Rejection::NoSuchGroup);
             return Ok(());
@@ -137,13 +74,15 @@ impl Shard {
         let request = Request { operation, deadline, reply };
         match kind {
             RelayKind::Own => {
-                let is_named = header.group != Relay::USERS || self.slot(header.group).is_some();
-                let group = self.default_group.filter(|_| !is_named).unwrap_or(header.group);
+                let is_named =
+                    header.group != Relay::USERS || self.groups.slot(header.group).is_some();
+                let group =
+                    self.arrivals.default_group.filter(|_| !is_named).unwrap_or(header.group);
                 self.request(origin, group, request);
             }
             RelayKind::Proxy => self.request(origin, header.group, request),
-            RelayKind::Survey if self.surveys.len() < SURVEYS_MAX => {
-                self.surveys.push((reply, request.operation.payload().clone()));
+            RelayKind::Survey if self.arrivals.surveys.len() < SURVEYS_MAX => {
+                self.arrivals.surveys.push((reply, request.operation.payload().clone()));
             }
             RelayKind::Survey => {
                 self.ctx.reject(
