@@ -83,7 +83,7 @@ impl Locator<'_> {
             let host_port = host_port.clone();
             let mut located = Located { caller, node, version, host_port, vote: None };
             if let Running::Pbft(replica) = running {
-                located.vote = Some(replica.sign_address(&located));
+                located.vote = Some(replica.core.sign_address(&located));
             }
             if located.vote.is_some() && from == caller {
                 self.ask_members(group, request);
@@ -116,7 +116,7 @@ impl Locator<'_> {
     fn believed_version(&mut self, group: Local, located: &Located) -> Option<u64> {
         self.searches.open.get(&located.node).filter(|search| search.group == group)?;
         let Running::Pbft(replica) = self.groups.running_at(group)? else { return Some(0) };
-        let (signer, needed) = (replica.signer_of(located)?, replica.signers_needed());
+        let (signer, needed) = (replica.core.signer_of(located)?, replica.core.signers_needed());
         let signed = &mut self.searches.open.get_mut(&located.node)?.signed;
         signed.insert(signer, (located.host_port.clone(), located.version));
         let same = signed.values().filter(|(host_port, _)| *host_port == located.host_port);

@@ -132,7 +132,7 @@ impl<'a> Reporter<'a> {
     pub fn approvals(self, group: GroupId, has_lost_data: bool) -> Result<Approvals, NotApproved> {
         let node = self.ctx.options.node;
         match (self.groups.pbft(group), self.groups.slot(group)) {
-            (Some(replica), _) => return Ok(replica.approvals()),
+            (Some(replica), _) => return Ok(replica.reconfiguration().approvals()),
             (None, Some(it)) if it.record.protocol == Protocol::Raft => {
                 return Err(NotApproved::Raft);
             }

@@ -21,7 +21,7 @@ use roadstead_spec::{
 };
 use std::sync::Arc;
 
-pub(super) struct Core {
+pub(crate) struct Core {
     pub(super) group: GroupId,
     pub(super) key: GroupKey,
     pub(super) params: Params,
@@ -157,6 +157,11 @@ impl Core {
     pub(super) fn check(&self, signed: Signed) -> Check {
         let (key, signer, quorum) = (self.key, Arc::clone(&self.signer), self.quorum());
         Check { key, from: signed.by, signer, quorum, signed, packed: Bytes::new(), frame_bytes: 0 }
+    }
+
+    /// Its epoch, and that requests may share a signature, which clients of release 0.4 ask.
+    pub(crate) fn for_clients(&self) -> (u64, bool) {
+        (self.epoch().number, true)
     }
 }
 

@@ -6,6 +6,7 @@
 use super::{
     Replica,
     core::{Core, timeout_ms},
+    peers::Peers,
 };
 use crate::{
     context::{Context, PeerNodes},
@@ -73,17 +74,22 @@ impl Laggards {
             members.iter().filter(|it| *it != of && (*it == core.state.id || keeps_up(*it)));
         Margin::new(healthy.count(), core.quorum())
     }
+
+    /// Whether the log of `member` is far behind, and the others are a quorum.
+    pub(super) fn is_dispensable(
+        &self,
+        nodes: &PeerNodes,
+        core: &Core,
+        peers: &Peers,
+        member: NodeId,
+    ) -> bool {
+        self.all.contains_key(&member)
+            && peers.standings.get(&member).is_some_and(|it| it.last < self.settled)
+            && self.margin(nodes, core, member).has_quorum()
+    }
 }
 
 impl Replica {
-    /// Whether the log of `member` is far behind, and the others are a quorum.
-    pub(super) fn is_dispensable(&self, ctx: &Context, member: NodeId) -> bool {
-        let Self { core, laggards, peers, .. } = self;
-        laggards.all.contains_key(&member)
-            && peers.standings.get(&member).is_some_and(|it| it.last < laggards.settled)
-            && laggards.margin(&ctx.peers, core, member).has_quorum()
-    }
-
     /// Retains the log for the laggards, and reports their progress.
     pub(super) fn track_laggards(&mut self, ctx: &mut Context) {
         let Self { core, laggards, log, checkpoints, epoch, .. } = self;

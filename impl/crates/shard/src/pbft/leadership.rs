@@ -1,6 +1,14 @@
 //! Leadership transfer, by the rules of [`roadstead_spec::pbft::transfer`].
 
-use super::{Replica, core::timeout_ms};
+use super::{
+    Replica,
+    checkpoints::Checkpoints,
+    core::{Core, timeout_ms},
+    laggards::Laggards,
+    log::Log,
+    peers::Peers,
+    view_change_timer::ViewChangeTimer,
+};
 use crate::{
     context::Context, leadership::NotPassedOn, member::Member, signing::signer::Statement,
 };
@@ -8,7 +16,7 @@ use roadstead_spec::{
     NodeId,
     pbft::{
         Paper, Rules, View,
-        transfer::{self, Clock},
+        transfer::{self, Clock, Transfers},
     },
     wire::body::{PbftBody, Signature},
 };
@@ -16,6 +24,17 @@ use roadstead_spec::{
 /// Election timeouts for which a checkpoint may be overdue. Each view restarts the wait for one, so
 /// faulty primaries could otherwise avoid it with transfers that are within the rate limit.
 const OVERDUE_TIMEOUTS: u64 = 30;
+
+/// The transfers that a member knows of, and what decides whether another may begin.
+pub(super) struct Transferring<'a> {
+    leadership: &'a mut Transfers,
+    core: &'a Core,
+    log: &'a Log,
+    peers: &'a Peers,
+    laggards: &'a Laggards,
+    timer: &'a ViewChangeTimer,
+    checkpoints: &'a Checkpoints,
+}
 
 impl Replica {
     /// See [`crate::Shard::pass_on`].
@@ -27,15 +46,22 @@ impl Replica {
             return Ok(());
         }
         let target = transfer::target(&core.params, view, to).ok_or(NotPassedOn::NoMember(to))?;
-        self.check_transfer(ctx, to)?;
-        tracing::debug!(group = %core.group, %to, "transferring leadership");
-        let signature = core.signer.sign(&Statement::transfer(view, target));
-        self.on_transfer(ctx, view, target, signature);
+        self.transferring().check(ctx, to)?;
+        tracing::debug!(group = %self.core.group, %to, "transferring leadership");
+        let signature = self.core.signer.sign(&Statement::transfer(view, target));
+        self.transferring().on_transfer(ctx, view, target, signature);
         self.settle(ctx);
         Ok(())
     }
 
-    fn check_transfer(&self, ctx: &Context, to: NodeId) -> Result<(), NotPassedOn> {
+    pub(super) const fn transferring(&mut self) -> Transferring<'_> {
+        let Self { leadership, core, log, peers, laggards, checkpoints, epoch, .. } = self;
+        Transferring { leadership, core, log, peers, laggards, timer: &epoch.timer, checkpoints }
+    }
+}
+
+impl Transferring<'_> {
+    fn check(&self, ctx: &Context, to: NodeId) -> Result<(), NotPassedOn> {
         let Self { core, peers, .. } = self;
         let is_away = |it: &NodeId| !ctx.peers.links.contains(it) || peers.absent.contains(it);
         let has_quorum = core.others().filter(|it| !is_away(it)).count() + 1 >= core.quorum();
@@ -44,7 +70,7 @@ impl Replica {
             && peers.standings.contains_key(&to)
             && !self.laggards.contains(to)
             && !self.owes_checkpoint(ctx)
-            && self.leadership.may_begin(self.transfer_clock(ctx));
+            && self.leadership.may_begin(self.clock(ctx));
         if let Some(away) = core.others().filter(is_away).find(|it| *it == to || !has_quorum) {
             Err(NotPassedOn::Away(away))
         } else if ctx.space.is_full_at(to, ctx.now) {
@@ -64,19 +90,19 @@ impl Replica {
         target: View,
         signature: Signature,
     ) {
-        let (core, statement) = (&self.core, Statement::transfer(view, target));
+        let (core, statement) = (self.core, Statement::transfer(view, target));
         if core.votes()
             && self.leadership.is_new(&core.params, core.view(), view, target)
             && core.signer.has_signed(Paper::primary(&core.params, view), &statement, &signature)
         {
             core.multicast_control(ctx, &PbftBody::Transfer { view, target, signature });
-            let (clock, owes_checkpoint) = (self.transfer_clock(ctx), self.owes_checkpoint(ctx));
+            let (clock, owes_checkpoint) = (self.clock(ctx), self.owes_checkpoint(ctx));
             self.leadership.on_request(&core.state, (view, target), clock, owes_checkpoint);
         }
     }
 
-    fn transfer_clock(&self, ctx: &Context) -> Clock {
-        Clock::new(ctx.now.0, timeout_ms(ctx), self.epoch.timer.doublings())
+    fn clock(&self, ctx: &Context) -> Clock {
+        Clock::new(ctx.now.0, timeout_ms(ctx), self.timer.doublings())
     }
 
     fn owes_checkpoint(&self, ctx: &Context) -> bool {

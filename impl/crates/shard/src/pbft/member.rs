@@ -73,7 +73,7 @@ impl Member for Replica {
         let is_saving_members = !self.log.are_members_saved();
         if self.log.on_durable(ticket) {
             if is_saving_members {
-                self.trace_epoch(ctx, || EpochFact::Saved(ticket));
+                self.core.trace_epoch(ctx, || EpochFact::Saved(ticket));
             }
             self.release_entries(ctx);
             return self.settle(ctx);
@@ -230,7 +230,7 @@ impl Member for Replica {
         let unserved = self.clients.bundles.oldest(self.apply.released);
         self.epoch.timer.update(ctx, core, &self.peers, &self.epoch.batcher, unserved);
         if self.epoch.timer.poll_retransmit(ctx, core) {
-            self.retransmit(ctx);
+            self.sending().retransmit(ctx);
         }
         let core = &self.core;
         let change = self.epoch.handover.unordered(&self.log).map(|(_, since)| *since);
@@ -427,7 +427,7 @@ impl Member for Replica {
         let (Extent { first, last, commit }, core) = (self.extent(), &self.core);
         status.state = if core.has_seat() { GroupState::Running } else { GroupState::Recovering };
         status.members = core.params.members().iter().map(|it| it.0).collect();
-        status.configuration = Some(self.configuration());
+        status.configuration = Some(self.reconfiguration().configuration());
         status.role = match self.leader() {
             None if !core.has_seat() => Role::Follower,
             None => Role::Candidate,
@@ -449,7 +449,7 @@ impl Member for Replica {
         status.equivocations =
             evidence.filter_map(|it| equivocation(core, &self.membership, it)).collect();
         let leaderless = || self.unavailable(ctx).map(|why| format!("no leader: {why}"));
-        status.unavailable = self.without_seat().or_else(leaderless);
+        status.unavailable = self.reconfiguration().without_seat().or_else(leaderless);
     }
 
     fn summarize(&self, summary: &mut crate::Summary, ctx: &Context) {
@@ -476,11 +476,6 @@ impl Member for Replica {
 }
 
 impl Replica {
-    /// Its epoch, and that requests may share a signature, which clients of release 0.4 ask.
-    pub(crate) fn for_clients(&self) -> (u64, bool) {
-        (self.core.epoch().number, true)
-    }
-
     /// Why a node that does not vote refuses a request. A member that is only behind queues it.
     fn without_vote(&self, request: &Request) -> Option<outcome::Outcome> {
         match request.operation {
@@ -532,7 +527,10 @@ impl Replica {
         } else if self.epoch.timer.is_cut_off {
             Some(format!("{quorum} members are needed for a quorum, but fewer are responding"))
         } else if !self.log.is_open() && self.leader().is_none() {
-            Some(format!("a membership change is in progress: {}", self.configuration().text))
+            Some(format!(
+                "a membership change is in progress: {}",
+                self.reconfiguration().configuration().text
+            ))
         } else if !core.state.hard.entered {
             Some(format!("a view change (leader change) to view {} is in progress", core.view()))
         } else {

@@ -81,7 +81,7 @@ const OPEN_BATCHES_MAX: u16 = 8;
 
 /// This node's member of a running PBFT group.
 pub(crate) struct Replica {
-    core: Core,
+    pub(crate) core: Core,
     outbox: Outbox<Message>,
     log: Log,
     apply: Progress,
@@ -166,7 +166,7 @@ impl Replica {
             genesis: record.genesis.clone(),
             broken: None,
         };
-        replica.trace_entered(ctx);
+        replica.reconfiguration().trace_entered(ctx);
         if new_salt.is_some() {
             replica.give_up_key(ctx);
         }
@@ -197,11 +197,11 @@ impl Replica {
         let state = &self.core.state;
         if !state.hard.entered {
             // It stopped during a view change, and not everybody may have its VIEW-CHANGE.
-            let (view, lock) = (state.hard.view, Paper::reports(state));
-            self.send(ctx, state.id, Message::ViewChange { view, lock }, &[]);
+            let (own, view, lock) = (state.id, state.hard.view, Paper::reports(state));
+            self.sending().send(ctx, own, Message::ViewChange { view, lock }, &[]);
         }
         self.start_handover(ctx);
-        if let Some(why) = self.without_seat().filter(|_| self.core.is_member()) {
+        if let Some(why) = self.reconfiguration().without_seat().filter(|_| self.core.is_member()) {
             roadstead_base::group_warn!(group = %self.core.group, "{why}");
         }
     }

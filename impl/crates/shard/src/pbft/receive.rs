@@ -25,6 +25,7 @@ use bytes::Bytes;
 use roadstead_applier::{Chunk, TransferId};
 use roadstead_spec::{
     NodeId,
+    outbox::Outbox,
     pbft::{
         Certificate, Event, Message, Paper, Phase, Rules, Stage, View, Vote, epoch, time::Duty,
     },
@@ -134,7 +135,7 @@ impl Replica {
                 );
             }
             PbftBody::Transfer { view, target, signature } => {
-                self.on_transfer(ctx, view, target, signature);
+                self.transferring().on_transfer(ctx, view, target, signature);
             }
             PbftBody::Standing(standing) => self.on_standing(ctx, from, standing),
             PbftBody::Fetch(fetch) => {
@@ -226,17 +227,7 @@ impl Replica {
             ctx.quotas.backlog == Backlog::Full || (has_commands && ctx.space.room() == Room::Full);
         let has_room = !is_full && !self.outbox.is_congested() && self.log.is_open();
         is_relevant(&self.core, &self.epoch.votes, signed, has_room)
-            && !self.is_surplus(&signed.message)
-    }
-
-    /// Whether this is a PREPARE for a quorum that this member's own will complete. That one only
-    /// waits for the batch to become durable, which the lock would have to wait for in any case.
-    fn is_surplus(&self, message: &Message) -> bool {
-        let Message::Prepare { at, .. } = *message else { return false };
-        let (own, votes) = (self.core.state.id, self.core.state.votes.iter());
-        let others = votes.filter(|it| it.by != own && (it.stage, it.at) == (Stage::Prepare, at));
-        others.count() + 1 >= self.core.quorum()
-            && self.outbox.waiting_sends().any(|(_, to, held)| to == own && held == message)
+            && !is_surplus(&self.core, &self.outbox, &signed.message)
     }
 
     /// Steps a relevant message, unless its check has failed.
@@ -295,7 +286,7 @@ impl Replica {
         }
         if !own.entered && standing.view < own.view {
             // If its complaint was lost, this member has left that view alone.
-            self.send(ctx, from, Message::Complaint { view: standing.view }, &[]);
+            self.sending().send(ctx, from, Message::Complaint { view: standing.view }, &[]);
         }
         if let Some(signed) = self.epoch.sender.view_proof(&self.core, &self.epoch.votes) {
             forward(ctx, &self.core, from, signed);
@@ -340,6 +331,16 @@ fn is_relevant(core: &Core, votes: &Votes, signed: &Signed, has_room: bool) -> b
         }
         Message::NewView { view, .. } => by == Paper::primary(params, view) && is_ahead(view),
     }
+}
+
+/// Whether this is a PREPARE for a quorum that this member's own will complete. That one only
+/// waits for the batch to become durable, which the lock would have to wait for in any case.
+fn is_surplus(core: &Core, outbox: &Outbox<Message>, message: &Message) -> bool {
+    let Message::Prepare { at, .. } = *message else { return false };
+    let (own, votes) = (core.state.id, core.state.votes.iter());
+    let others = votes.filter(|it| it.by != own && (it.stage, it.at) == (Stage::Prepare, at));
+    others.count() + 1 >= core.quorum()
+        && outbox.waiting_sends().any(|(_, to, held)| to == own && held == message)
 }
 
 /// What a message adds to the log; `None` if it is a proposal of other entries than these.

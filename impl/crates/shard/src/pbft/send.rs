@@ -1,7 +1,7 @@
 //! Signs the core's messages, once for all receivers, sends them, and retransmits those that may
 //! have been lost.
 
-use super::{Replica, core::Core, log::Log, votes::Votes};
+use super::{Replica, core::Core, laggards::Laggards, log::Log, peers::Peers, votes::Votes};
 use crate::{
     context::Context,
     signing::{batch::pack, signer::Statement},
@@ -82,31 +82,47 @@ impl Sender {
     }
 }
 
+/// A [`Sender`], with what it signs from and what decides who gets a proposal.
+pub(super) struct Sending<'a> {
+    sender: &'a mut Sender,
+    core: &'a Core,
+    log: &'a Log,
+    votes: &'a Votes,
+    peers: &'a Peers,
+    laggards: &'a Laggards,
+}
+
 impl Replica {
+    pub(super) const fn sending(&mut self) -> Sending<'_> {
+        let Self { core, log, peers, laggards, epoch, .. } = self;
+        Sending { sender: &mut epoch.sender, core, log, votes: &epoch.votes, peers, laggards }
+    }
+}
+
+impl Sending<'_> {
     /// Sends a message to one member, which may be this one. Only a proposal carries `new` entries.
     pub(super) fn send(&mut self, ctx: &mut Context, to: NodeId, message: Message, new: &[Entry]) {
         // The outbox may have held it since an earlier epoch, or key.
         if !self.core.votes() || !self.core.counts(message.view()) {
             return;
         }
-        let signed = self.epoch.sender.sign(ctx, &self.core, &self.log, &self.epoch.votes, message);
+        let signed = self.sender.sign(ctx, self.core, self.log, self.votes, message);
         match signed.message {
             Message::PrePrepare { end, .. } => {
-                let sender = &mut self.epoch.sender;
-                if sender.proposal.0 != end {
-                    sender.proposal = (end, pack(new));
+                if self.sender.proposal.0 != end {
+                    self.sender.proposal = (end, pack(new));
                 }
                 if to != self.core.state.id {
-                    let entries = sender.proposal.1.clone();
+                    let entries = self.sender.proposal.1.clone();
                     self.send_proposal(ctx, to, signed, end, &entries);
                 }
             }
-            _ if to != self.core.state.id => forward(ctx, &self.core, to, &signed),
+            _ if to != self.core.state.id => forward(ctx, self.core, to, &signed),
             _ => {
                 if matches!(signed.message, Message::Commit { .. }) {
-                    self.core.learners.iter().for_each(|to| forward(ctx, &self.core, *to, &signed));
+                    self.core.learners.iter().for_each(|to| forward(ctx, self.core, *to, &signed));
                 }
-                self.epoch.sender.loopback.push_back(signed);
+                self.sender.loopback.push_back(signed);
             }
         }
     }
@@ -120,8 +136,8 @@ impl Replica {
         entries: &[u8],
     ) {
         // A laggard could not accept a proposal, and needs its bandwidth to catch up.
-        if !self.is_dispensable(ctx, to) {
-            let lane = self.epoch.sender.lane(&self.core, end, entries.len());
+        if !self.laggards.is_dispensable(&ctx.peers, self.core, self.peers, to) {
+            let lane = self.sender.lane(self.core, end, entries.len());
             self.core.send(ctx, to, lane, &PbftBody::Signed { signed, entries });
         }
     }
@@ -129,13 +145,13 @@ impl Replica {
     /// Sends the messages of the current view again that are still of use.
     pub(super) fn retransmit(&mut self, ctx: &mut Context) {
         let (view, committed) = (self.core.view(), self.core.committed());
-        let sent = self.epoch.sender.sent.clone();
+        let sent = self.sender.sent.clone();
         for signed in sent.into_iter().filter(|it| it.message.view() == view) {
             let is_needed = match signed.message {
                 Message::PrePrepare { prev, end, .. } if end.index > committed => {
                     let entries = self.log.tail.range(prev.index.next(), end.index);
                     let entries = pack(entries.into_iter().flatten());
-                    for to in retransmit_to(ctx, &self.core, entries.len()) {
+                    for to in retransmit_to(ctx, self.core, entries.len()) {
                         self.send_proposal(ctx, to, signed.clone(), end, &entries);
                     }
                     continue;

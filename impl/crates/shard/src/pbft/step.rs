@@ -224,7 +224,7 @@ impl Replica {
                     if let Message::PrePrepare { end, .. } = message {
                         self.slow_primary.on_pre_prepare(ctx.now, end.index);
                     }
-                    self.send(ctx, to, message, &new.entries);
+                    self.sending().send(ctx, to, message, &new.entries);
                 }
                 Action::Apply { through } => {
                     self.log.durable = through;
@@ -292,7 +292,7 @@ impl Replica {
         }
         let ends = new.ends.get(known..).unwrap_or_default();
         self.log.append(ctx, first, &entries, ends, self.core.epoch().number);
-        self.trace_ordered(ctx, first);
+        self.reconfiguration().trace_ordered(ctx, first);
         for (entry, index) in entries.iter().zip((first.0..).map(Index)) {
             if let Some(header) = header(entry) {
                 if self.core.counts(entry.term) {

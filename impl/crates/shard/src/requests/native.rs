@@ -102,8 +102,10 @@ impl RequestHandler<'_> {
         let slot = slot.filter(|slot| !slot.is_removed()).ok_or(Rejection::NoSuchGroup)?;
         let commit = slot.running().map(|running| running.member().extent().commit);
         let applied = commit.ok_or_else(|| slot.rejection())?;
-        let answer =
-            self.groups.pbft(group).and_then(|it| postcard::to_allocvec(&it.for_clients()).ok());
+        let answer = self
+            .groups
+            .pbft(group)
+            .and_then(|it| postcard::to_allocvec(&it.core.for_clients()).ok());
         Ok(Response::Answered { applied, term: Term(0), answer: answer.unwrap_or_default().into() })
     }
 

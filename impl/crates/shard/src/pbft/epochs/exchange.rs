@@ -4,8 +4,9 @@
 use super::{
     super::{Replica, core::timeout_ms, reminders::Reminder},
     LAPSE_TIMEOUTS, invitation,
+    reconfiguration::Reconfiguration,
 };
-use crate::context::Context;
+use crate::{context::Context, pbft::core::Core};
 use roadstead_spec::{
     NodeId,
     pbft::epoch::Stage,
@@ -20,34 +21,30 @@ use std::{cmp::Ordering, collections::BTreeSet};
 /// Certificates in one frame of the control lane.
 const CERTIFICATES_MAX: usize = 8;
 
-impl Replica {
+impl Core {
     fn tell(&self, ctx: &mut Context, to: NodeId, body: EpochBody) {
-        self.core.send(ctx, to, Lane::Control, &PbftBody::Epoch(body));
+        self.send(ctx, to, Lane::Control, &PbftBody::Epoch(body));
     }
 
     /// The other members and learners.
     fn audience(&self) -> BTreeSet<NodeId> {
-        let learners = self.core.learners.iter().copied().filter(|it| *it != self.core.state.id);
-        self.core.others().chain(learners).collect()
+        let learners = self.learners.iter().copied().filter(|it| *it != self.state.id);
+        self.others().chain(learners).collect()
     }
 
     pub(super) fn tell_all(&self, ctx: &mut Context, body: &EpochBody) {
         self.audience().into_iter().for_each(|to| self.tell(ctx, to, body.clone()));
     }
+}
 
-    /// This node's ballots, and perhaps one more.
-    pub(super) fn ballots_frame(&self, more: Option<Ballot>) -> EpochBody {
-        let (epoch, mut ballots) =
-            (self.core.epoch(), self.epoch.handover.ballots.of(self.core.state.id));
-        ballots.extend(more.map(|it| (it.clone(), self.core.signer.sign_ballot(&it))));
-        EpochBody::Ballots { epoch: epoch.number, name: epoch.name, ballots }
-    }
-
+impl Replica {
     /// Whether a node is in this epoch. Otherwise the one that is behind gets certificates.
     pub(in crate::pbft) fn meet(&mut self, ctx: &mut Context, node: NodeId, epoch: u64) -> bool {
         match epoch.cmp(&self.core.epoch().number) {
             Ordering::Equal => return true,
-            Ordering::Greater => self.tell(ctx, node, self.ballots_frame(None)),
+            Ordering::Greater => {
+                self.core.tell(ctx, node, self.reconfiguration().ballots_frame(None))
+            }
             Ordering::Less => {
                 self.epoch.handover.informed.remove(&node);
                 self.peers.standings.remove(&node);
@@ -55,7 +52,7 @@ impl Replica {
                 {
                     let lacking = self.membership.epochs.certificates.iter().skip(epoch as usize);
                     let lacking = lacking.take(CERTIFICATES_MAX).cloned().collect();
-                    self.tell(ctx, node, EpochBody::Certificates(epoch, lacking));
+                    self.core.tell(ctx, node, EpochBody::Certificates(epoch, lacking));
                 }
             }
         }
@@ -75,13 +72,13 @@ impl Replica {
                 self.epoch.handover.informed.remove(&from);
                 if self.meet(ctx, from, epoch)
                     && name == self.core.epoch().name
-                    && self.audience().contains(&from)
+                    && self.core.audience().contains(&from)
                 {
                     self.peers.absent.remove(&from);
                     self.epoch.handover.informed.insert(from);
                     if self.epoch.handover.ballots.hear(ctx.now, self.core.epoch(), from, ballots) {
                         let ballots = self.epoch.handover.ballots.signed_by(from);
-                        self.trace_epoch(ctx, || EpochFact::Received { from, ballots });
+                        self.core.trace_epoch(ctx, || EpochFact::Received { from, ballots });
                     }
                 }
             }
@@ -104,8 +101,8 @@ impl Replica {
                     let begun =
                         Ballot { stage: Stage::Begun, next: self.core.epoch().members.clone() };
                     let own = self.core.signer.seat();
-                    self.trace_epoch(ctx, || EpochFact::Signed(own, begun.clone()));
-                    self.tell(ctx, from, self.ballots_frame(Some(begun)));
+                    self.core.trace_epoch(ctx, || EpochFact::Signed(own, begun.clone()));
+                    self.core.tell(ctx, from, self.reconfiguration().ballots_frame(Some(begun)));
                 }
             }
         }
@@ -162,38 +159,38 @@ impl Replica {
             handover.keeps_up &= is_in_time;
         }
         if self.is_removed() {
-            if !self.membership.is_needless && self.is_time_to_invite(ctx) {
-                self.tell_all(ctx, &EpochBody::Leaving(self.core.epoch().number));
+            if !self.membership.is_needless && self.epoch.handover.is_time_to_invite(ctx) {
+                self.core.tell_all(ctx, &EpochBody::Leaving(self.core.epoch().number));
             }
             return;
         }
         if ctx.leadership.pace.beats(self.core.key.local.0) {
             if !self.core.has_seat() || !self.epoch.handover.ballots.of(own).is_empty() {
-                self.tell_all(ctx, &self.ballots_frame(None));
+                self.core.tell_all(ctx, &self.reconfiguration().ballots_frame(None));
             }
-            if let Some(change) = self.change() {
-                self.tell_all(ctx, &EpochBody::Change(epoch.number, change.clone()));
+            if let Some(change) = self.reconfiguration().change() {
+                self.core.tell_all(ctx, &EpochBody::Change(epoch.number, change.clone()));
             }
         }
-        let uninformed = self.uninformed(ctx);
-        if !uninformed.is_empty() && self.is_time_to_invite(ctx) {
-            self.invite(ctx, &uninformed);
+        let uninformed = self.reconfiguration().uninformed(ctx);
+        if !uninformed.is_empty() && self.epoch.handover.is_time_to_invite(ctx) {
+            self.reconfiguration().invite(ctx, &uninformed, &self.genesis);
         }
     }
+}
 
-    /// If so, that interval starts again.
-    fn is_time_to_invite(&mut self, ctx: &Context) -> bool {
-        let is_due =
-            self.epoch.handover.invited.is_none_or(|at| ctx.now.since(at) >= timeout_ms(ctx));
-        if is_due {
-            self.epoch.handover.invited = Some(ctx.now);
-        }
-        is_due
+impl Reconfiguration<'_> {
+    /// This node's ballots, and perhaps one more.
+    pub(super) fn ballots_frame(self, more: Option<Ballot>) -> EpochBody {
+        let (epoch, mut ballots) =
+            (self.core.epoch(), self.handover.ballots.of(self.core.state.id));
+        ballots.extend(more.map(|it| (it.clone(), self.core.signer.sign_ballot(&it))));
+        EpochBody::Ballots { epoch: epoch.number, name: epoch.name, ballots }
     }
 
     /// Connected nodes that should be in this epoch, and are not known to be. Founders create the
     /// group by themselves.
-    pub(in crate::pbft) fn uninformed(&self, ctx: &Context) -> Vec<NodeId> {
+    pub(in crate::pbft) fn uninformed(self, ctx: &Context) -> Vec<NodeId> {
         let epoch = self.core.epoch();
         let next = self.next().into_iter().flat_map(|it| it.seats());
         let newcomers = next.filter(|it| !epoch.members.has(it)).map(|it| it.node);
@@ -201,18 +198,17 @@ impl Replica {
         let is_unheard = |it: &NodeId| is_absent(it) || !self.peers.standings.contains_key(it);
         let all =
             self.core.others().filter(|it| epoch.number > 0 && is_unheard(it)).chain(newcomers);
-        all.filter(|it| is_absent(it) || !self.epoch.handover.informed.contains(it))
+        all.filter(|it| is_absent(it) || !self.handover.informed.contains(it))
             .filter(|it| ctx.peers.links.contains(it))
             .filter(|_| self.core.has_seat())
             .collect()
     }
 
-    fn invite(&self, ctx: &mut Context, nodes: &[NodeId]) {
-        let approvals =
-            || Some(self.epoch.handover.ballots.resolution(Stage::Approve, self.next()?));
+    fn invite(self, ctx: &mut Context, nodes: &[NodeId], genesis: &str) {
+        let approvals = || Some(self.handover.ballots.resolution(Stage::Approve, self.next()?));
         let invitation = Members::InviteToEpoch(Box::new(EpochInvitation {
             epochs: self.membership.epochs.clone(),
-            genesis: self.genesis.clone(),
+            genesis: genesis.to_owned(),
             wanted: self.change().cloned().or_else(approvals),
         }));
         nodes.iter().for_each(|to| ctx.send_members(&self.core.route(*to), &invitation));

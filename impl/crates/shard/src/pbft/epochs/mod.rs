@@ -9,6 +9,7 @@ mod exchange;
 mod invitation;
 mod membership;
 mod operator;
+mod reconfiguration;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -21,9 +22,17 @@ pub use operator::NotApproved;
 
 pub(super) use state::EpochState;
 
-use super::{Replica, core::timeout_ms, log::Log, params, step::NO_PAYLOAD, stored};
+use super::{
+    Replica,
+    core::{Core, timeout_ms},
+    log::Log,
+    params,
+    step::NO_PAYLOAD,
+    stored,
+};
 use crate::{context::Context, io::Lifecycle, timers::Millis};
 use ballots::Ballots;
+use reconfiguration::Reconfiguration;
 use roadstead_spec::{
     Index, NodeId,
     pbft::{
@@ -32,7 +41,7 @@ use roadstead_spec::{
     },
     raft::HardState,
     trace::{EpochFact, PbftFact},
-    wire::body::{Ballot, EpochBody, Resolution},
+    wire::body::{EpochBody, Resolution},
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -67,23 +76,29 @@ impl Handover {
     pub(super) fn unordered(&self, log: &Log) -> Option<&(Resolution, Millis)> {
         self.released.as_ref().filter(|_| log.change.is_none())
     }
+
+    /// Whether invitations are due. If so, that interval starts again.
+    fn is_time_to_invite(&mut self, ctx: &Context) -> bool {
+        let is_due = self.invited.is_none_or(|at| ctx.now.since(at) >= timeout_ms(ctx));
+        if is_due {
+            self.invited = Some(ctx.now);
+        }
+        is_due
+    }
+}
+
+impl Core {
+    fn report_members(&self, ctx: &mut Context) {
+        let nodes = self.epoch().members.nodes();
+        ctx.peers.may_lie.extend(&nodes);
+        ctx.out.lifecycle.push(Lifecycle::Signers(self.group, nodes));
+    }
 }
 
 impl Replica {
-    /// The change that is in the log, or must get there.
-    fn change(&self) -> Option<&Resolution> {
-        let logged = self.log.change.as_ref().map(|it| &it.resolution);
-        logged.or(self.epoch.handover.released.as_ref().map(|(change, _)| change))
-    }
-
-    /// The next members, once a quorum wants them.
-    fn next(&self) -> Option<&Roster> {
-        let (members, ballots) = (&self.core.epoch().members, &self.epoch.handover.ballots);
-        let is_approved =
-            |next: &&Roster| Paper::is_approved(members, ballots.says(Stage::Approve, next));
-        self.change()
-            .map(|it| &it.ballot.next)
-            .or_else(|| ballots.approved(members).find(is_approved))
+    pub(crate) const fn reconfiguration(&self) -> Reconfiguration<'_> {
+        let Self { core, log, membership, peers, epoch, .. } = self;
+        Reconfiguration { core, log, membership, peers, handover: &epoch.handover }
     }
 
     /// Whether this node only keeps the data of a group that does not want it.
@@ -103,7 +118,7 @@ impl Replica {
     pub(super) fn save_membership(&mut self, ctx: &mut Context) {
         let ticket = self.log.save_members(ctx, self.membership.to_bytes());
         let approved = &self.membership.approved;
-        self.trace_epoch(ctx, || EpochFact::Saving { ticket, approved: approved.clone() });
+        self.core.trace_epoch(ctx, || EpochFact::Saving { ticket, approved: approved.clone() });
     }
 
     /// Others have signed under the founders' keys, so the configuration may change from now on.
@@ -118,15 +133,9 @@ impl Replica {
         let is_newcomer = !self.core.is_member() && !self.membership.is_needless;
         self.epoch.handover.wanted = is_newcomer.then_some(ctx.now);
         if self.core.epoch().number > 0 {
-            self.report_members(ctx);
+            self.core.report_members(ctx);
         }
         self.hand_over(ctx);
-    }
-
-    fn report_members(&self, ctx: &mut Context) {
-        let nodes = self.core.epoch().members.nodes();
-        ctx.peers.may_lie.extend(&nodes);
-        ctx.out.lifecycle.push(Lifecycle::Signers(self.core.group, nodes));
     }
 
     fn renew_signer(&mut self, ctx: &mut Context) {
@@ -135,7 +144,7 @@ impl Replica {
             params(&signer.epoch().members).unwrap_or_else(|_| self.core.params.clone());
         self.core.signer = Arc::new(signer.behind(self.log.record.base));
         self.checkpoints.forget_votes();
-        self.trace_entered(ctx);
+        self.reconfiguration().trace_entered(ctx);
     }
 
     /// This node may have forgotten what it signed. It goes on as a learner, under a new key.
@@ -160,20 +169,20 @@ impl Replica {
         // One ballot may complete the quorum for the next.
         let mut has_news = false;
         while self.log.are_members_saved()
-            && let ballots = self.own_ballots()
+            && let ballots = self.reconfiguration().own_ballots()
             && self.epoch.handover.ballots.cast(ctx.now, &self.core.signer, ballots)
         {
             has_news = true;
             for (by, ballot) in self.epoch.handover.ballots.signed_by(self.core.state.id) {
-                self.trace_epoch(ctx, || EpochFact::Signed(by, ballot));
+                self.core.trace_epoch(ctx, || EpochFact::Signed(by, ballot));
             }
         }
-        let next = self.next().cloned();
+        let next = self.reconfiguration().next().cloned();
         let nodes = next.iter().flat_map(Roster::nodes);
         self.core.learners = nodes.filter(|it| !self.core.params.members().contains(*it)).collect();
         ctx.peers.may_lie.extend(&self.core.learners);
         if has_news {
-            self.tell_all(ctx, &self.ballots_frame(None));
+            self.core.tell_all(ctx, &self.reconfiguration().ballots_frame(None));
         }
         let (members, ballots) = (&self.core.epoch().members, &self.epoch.handover.ballots);
         if let Some((next, change)) = next.as_ref().zip(self.log.change.as_ref())
@@ -182,35 +191,13 @@ impl Replica {
             let certificate = ballots.resolution(Stage::End(change.at), next);
             return self.begin_epoch(ctx, &[certificate]);
         }
-        if let Some(next) = next.as_ref().filter(|_| self.change().is_none())
+        if let Some(next) = next.as_ref().filter(|_| self.reconfiguration().change().is_none())
             && Paper::is_valid(members, ballots.says(Stage::Release, next))
         {
             self.epoch.handover.released =
                 Some((ballots.resolution(Stage::Release, next), ctx.now));
         }
         self.check_removed(ctx);
-    }
-
-    fn own_ballots(&self) -> Vec<Ballot> {
-        let (core, mut said) = (&self.core, Vec::new());
-        let mut say = |stage, next: &Roster| said.push(Ballot { stage, next: next.clone() });
-        let approved = self.membership.approved.as_ref().filter(|_| core.has_seat());
-        approved.into_iter().for_each(|next| say(Stage::Approve, next));
-        let Some(next) = self.next() else { return said };
-        let is_next = next.has(&core.signer.seat());
-        if is_next && self.epoch.handover.keeps_up {
-            say(Stage::Ready, next);
-        }
-        let is_ready = self.epoch.handover.ballots.says(Stage::Ready, next);
-        if Paper::releases(approved == Some(next), &core.epoch().members, next, is_ready) {
-            say(Stage::Release, next);
-        }
-        if let Some(change) = self.log.change.as_ref().filter(|_| is_next || core.has_seat())
-            && Paper::signs_end(self.log.settled(), change.at.index)
-        {
-            say(Stage::End(change.at), next);
-        }
-        said
     }
 
     fn check_removed(&mut self, ctx: &mut Context) {
@@ -245,13 +232,13 @@ impl Replica {
         let Some(last) = certificates.last().cloned() else { return };
         let ended = self.core.epoch().number + certificates.len() as u64 - 1;
         self.core.learners = last.ballot.next.nodes();
-        self.tell_all(ctx, &EpochBody::Certificates(ended, vec![last]));
+        self.core.tell_all(ctx, &EpochBody::Certificates(ended, vec![last]));
         self.core.learners.clear();
 
         let Membership { epochs, salt, .. } = &self.membership;
         self.membership = Membership::new(epochs.clone(), true, *salt);
         self.membership.epochs.certificates.extend_from_slice(certificates);
-        self.trace_certificates(ctx);
+        self.reconfiguration().trace_certificates(ctx);
         self.log.end_epoch();
         self.renew_signer(ctx);
         self.save_membership(ctx);
@@ -266,7 +253,7 @@ impl Replica {
         let params = Box::new(self.core.params.clone());
         self.core.trace(ctx, || PbftFact::Began { params, epoch: number, base });
         self.carry_out(ctx, before, effects, &NO_PAYLOAD);
-        self.report_members(ctx);
+        self.core.report_members(ctx);
         let members = operator::list(self.core.params.members().iter());
         let group = self.core.group;
         roadstead_base::group_info!(%group, epoch = number, %members, "membership changed");

@@ -1,6 +1,6 @@
 //! What an operator asks of a member, and sees: its approval, and who waits for whom.
 
-use super::super::Replica;
+use super::{super::Replica, reconfiguration::Reconfiguration};
 use crate::{condition::rekey_advice, context::Context};
 use roadstead_base::{
     api_types::{Approval, Approvals, Configuration, PendingChange},
@@ -115,20 +115,24 @@ impl Replica {
         } else if !self.core.has_seat() {
             return Err(NotApproved::NoSeat);
         }
-        let next = self.roster(asked)?;
-        if let Some(change) = self.change().filter(|it| it.ballot.next != next) {
-            return Err(NotApproved::Released(self.pending(&change.ballot.next).text));
+        let next = self.reconfiguration().roster(asked)?;
+        if let Some(change) = self.reconfiguration().change().filter(|it| it.ballot.next != next) {
+            return Err(NotApproved::Released(
+                self.reconfiguration().pending(&change.ballot.next).text,
+            ));
         }
         let next = Some(next).filter(|next| *next != epoch.members);
         if let Some(next) = &next {
-            self.check(ctx, next)?;
+            self.reconfiguration().check(ctx, next)?;
         }
         self.membership.approved = next;
         self.save_membership(ctx);
         Ok(())
     }
+}
 
-    fn roster(&self, asked: &Approval) -> Result<Roster, NotApproved> {
+impl<'a> Reconfiguration<'a> {
+    fn roster(self, asked: &Approval) -> Result<Roster, NotApproved> {
         if let Some(node) = asked.keys.keys().find(|node| !asked.voters.contains(node)) {
             return Err(NotApproved::StrayKey(NodeId(*node)));
         }
@@ -144,7 +148,7 @@ impl Replica {
         Ok(seats?.try_into()?)
     }
 
-    fn check(&self, ctx: &Context, next: &Roster) -> Result<(), NotApproved> {
+    fn check(self, ctx: &Context, next: &Roster) -> Result<(), NotApproved> {
         let epoch = self.core.epoch();
         // A newcomer's key may be corrected.
         let shape = |it: &Roster| (it.nodes(), nodes(it, |seat| epoch.members.has(seat)));
@@ -154,7 +158,7 @@ impl Replica {
         } else if epoch.number >= CHANGES_MAX {
             return Err(NotApproved::Exhausted);
         }
-        Epoch::all(self.epochs()).try_for_each(|it| next.check_keys(&it.members))?;
+        Epoch::all(&self.membership.epochs).try_for_each(|it| next.check_keys(&it.members))?;
         for node in next.nodes().into_iter().filter(|node| *node != self.core.state.id) {
             if !ctx.options.addresses.contains_key(&node) && !ctx.peers.links.contains(&node) {
                 return Err(NotApproved::NoAddress(node));
@@ -164,13 +168,13 @@ impl Replica {
     }
 
     /// All changes that somebody wants.
-    fn wanted(&self) -> BTreeSet<&Roster> {
-        let approved = self.epoch.handover.ballots.approved(&self.core.epoch().members);
+    fn wanted(self) -> BTreeSet<&'a Roster> {
+        let approved = self.handover.ballots.approved(&self.core.epoch().members);
         approved.chain(self.next()).chain(&self.membership.approved).collect()
     }
 
-    fn pending(&self, next: &Roster) -> PendingChange {
-        let (members, ballots) = (&self.core.epoch().members, &self.epoch.handover.ballots);
+    fn pending(self, next: &Roster) -> PendingChange {
+        let (members, ballots) = (&self.core.epoch().members, &self.handover.ballots);
         let (approves, is_ready) =
             (ballots.says(Stage::Approve, next), ballots.says(Stage::Ready, next));
         let released = self.change().is_some_and(|it| it.ballot.next == *next);
@@ -216,7 +220,7 @@ impl Replica {
         it
     }
 
-    pub(crate) fn approvals(&self) -> Approvals {
+    pub(crate) fn approvals(self) -> Approvals {
         let (epoch, mut it) = (self.core.epoch(), Approvals::default());
         (it.node, it.key) = (self.core.state.id.0, key_text(&self.core.signer.seat()));
         (it.epoch, it.index, it.members) = (epoch.number, epoch.base.index.0, keys(&epoch.members));
@@ -226,7 +230,7 @@ impl Replica {
     }
 
     /// One member's approval, which may be a liar's, is shown but is no change under way.
-    pub(in crate::pbft) fn configuration(&self) -> Configuration {
+    pub(in crate::pbft) fn configuration(self) -> Configuration {
         let (epoch, next) = (self.core.epoch(), self.next().or(self.membership.approved.as_ref()));
         let mut text = vec![list(epoch.members.nodes())];
         text.extend(self.wanted().into_iter().map(|next| self.pending(next).text));
@@ -240,7 +244,7 @@ impl Replica {
     }
 
     /// Why this node is a learner, and what to do.
-    pub(in crate::pbft) fn without_seat(&self) -> Option<String> {
+    pub(in crate::pbft) fn without_seat(self) -> Option<String> {
         let own = Some(self.core.signer.seat()).filter(|_| !self.core.has_seat())?;
         Some(match self.next().and_then(|next| next.seat(own.node)) {
             Some(next) if *next == own => {

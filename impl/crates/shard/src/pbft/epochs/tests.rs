@@ -84,14 +84,14 @@ fn a_change_is_shown_with_one_approval_and_under_way_with_a_quorum() {
         (&[2, 3, 4], 0, "5 to catch up"),
     ] {
         let (ctx, it) = adding(approvers);
-        let change = it.approvals().changes.remove(0);
+        let change = it.reconfiguration().approvals().changes.remove(0);
         assert_eq!(
             (&change.approved_by[..], change.missing, change.released),
             (approvers, missing, false)
         );
         assert!(change.text.starts_with("add 5: ") && change.text.ends_with(text), "{change:?}");
-        assert_eq!(it.configuration().changing, missing == 0);
-        assert_eq!(it.uninformed(&ctx).len(), usize::from(missing == 0));
+        assert_eq!(it.reconfiguration().configuration().changing, missing == 0);
+        assert_eq!(it.reconfiguration().uninformed(&ctx).len(), usize::from(missing == 0));
     }
 }
 
@@ -104,11 +104,11 @@ fn a_connected_newcomer_is_invited_once_per_timeout_until_it_has_the_group() {
         assert_eq!(take_frames(&mut ctx).len(), usize::from(is_invited), "at {now}");
     }
     it.epoch.handover.informed.insert(node);
-    assert_eq!(it.uninformed(&ctx), []);
+    assert_eq!(it.reconfiguration().uninformed(&ctx), []);
     it.peers.absent.insert(node);
-    assert_eq!(it.uninformed(&ctx), [node]);
+    assert_eq!(it.reconfiguration().uninformed(&ctx), [node]);
     ctx.peers.links.remove(&node);
-    assert_eq!(it.uninformed(&ctx), []);
+    assert_eq!(it.reconfiguration().uninformed(&ctx), []);
 }
 
 #[test]
@@ -121,7 +121,11 @@ fn an_invitation_needs_the_right_node_and_genesis_and_signatures_under_listed_ke
         ("signature", Some("fewer than three")),
     ] {
         let (_, it) = adding(&[2, 3, 4]);
-        let mut wanted = it.epoch.handover.ballots.resolution(Stage::Approve, it.next().unwrap());
+        let mut wanted = it
+            .epoch
+            .handover
+            .ballots
+            .resolution(Stage::Approve, it.reconfiguration().next().unwrap());
         let (mut keys, mut genesis, mut node) =
             (Keyring::clone(it.core.signer.keys()), it.genesis.clone(), NodeId(5));
         match fault {

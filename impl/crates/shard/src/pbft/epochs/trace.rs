@@ -1,8 +1,8 @@
 //! Records membership changes for trace replay. The signatures of changes and certificates are
 //! verified again, but only if the run is traced.
 
-use super::super::Replica;
-use crate::context::Context;
+use super::reconfiguration::Reconfiguration;
+use crate::{context::Context, pbft::core::Core};
 use roadstead_base::epochs::Epoch;
 use roadstead_spec::{
     Index,
@@ -12,16 +12,24 @@ use roadstead_spec::{
 };
 use std::collections::BTreeSet;
 
-impl Replica {
+fn signers(epoch: &Epoch, resolution: &Resolution) -> Vec<Seat> {
+    let seats = epoch.members.seats().iter().chain(resolution.ballot.next.seats());
+    let seats: BTreeSet<Seat> = seats.copied().collect();
+    seats.into_iter().filter(|seat| epoch.has_voted(seat, resolution)).collect()
+}
+
+impl Core {
     /// Records a fact of the current epoch.
     pub(in crate::pbft) fn trace_epoch(&self, ctx: &mut Context, fact: impl FnOnce() -> EpochFact) {
-        let name = self.core.epoch().name;
-        self.core.trace(ctx, || PbftFact::Epoch { name, fact: Box::new(fact()) });
+        let name = self.epoch().name;
+        self.trace(ctx, || PbftFact::Epoch { name, fact: Box::new(fact()) });
     }
+}
 
-    pub(in crate::pbft) fn trace_entered(&self, ctx: &mut Context) {
+impl Reconfiguration<'_> {
+    pub(in crate::pbft) fn trace_entered(self, ctx: &mut Context) {
         let epoch = self.core.epoch();
-        self.trace_epoch(ctx, || EpochFact::Entered {
+        self.core.trace_epoch(ctx, || EpochFact::Entered {
             epoch: epoch.number,
             base: epoch.base,
             members: epoch.members.clone(),
@@ -32,9 +40,9 @@ impl Replica {
     }
 
     /// Records the change, if it is among the entries that were appended from `first` on.
-    pub(in crate::pbft) fn trace_ordered(&self, ctx: &mut Context, first: Index) {
+    pub(in crate::pbft) fn trace_ordered(self, ctx: &mut Context, first: Index) {
         if let Some(change) = self.log.change.as_ref().filter(|it| it.at.index >= first) {
-            self.trace_epoch(ctx, || EpochFact::Ordered {
+            self.core.trace_epoch(ctx, || EpochFact::Ordered {
                 at: change.at,
                 ballot: change.resolution.ballot.clone(),
                 signers: signers(self.core.epoch(), &change.resolution),
@@ -43,21 +51,16 @@ impl Replica {
     }
 
     /// Records the certificates of the current epoch and of later ones.
-    pub(super) fn trace_certificates(&self, ctx: &mut Context) {
+    pub(super) fn trace_certificates(self, ctx: &mut Context) {
         if !ctx.records.is_whole() {
             return;
         }
-        let certified = Epoch::all(self.epochs()).zip(&self.epochs().certificates);
+        let certified =
+            Epoch::all(&self.membership.epochs).zip(&self.membership.epochs.certificates);
         for (epoch, certificate) in certified.skip(self.core.epoch().number as usize) {
             let (ballot, signers) = (certificate.ballot.clone(), signers(&epoch, certificate));
             let fact = Box::new(EpochFact::Certified { ballot, signers });
             self.core.trace(ctx, || PbftFact::Epoch { name: epoch.name, fact });
         }
     }
-}
-
-fn signers(epoch: &Epoch, resolution: &Resolution) -> Vec<Seat> {
-    let seats = epoch.members.seats().iter().chain(resolution.ballot.next.seats());
-    let seats: BTreeSet<Seat> = seats.copied().collect();
-    seats.into_iter().filter(|seat| epoch.has_voted(seat, resolution)).collect()
 }

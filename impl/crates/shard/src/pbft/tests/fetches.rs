@@ -287,10 +287,13 @@ fn a_laggard_is_dispensable_while_the_others_are_a_quorum() {
     assert_eq!(margins, [Margin::new(2, 3), Margin::new(3, 3), Margin::LEARNER]);
     for last in [51, 50, 49] {
         replica.peers.standings.insert(PEER, Standing { last: Index(last), ..Standing::default() });
-        assert_eq!(replica.is_dispensable(&ctx, PEER), last == 49);
+        assert_eq!(
+            replica.laggards.is_dispensable(&ctx.peers, &replica.core, &replica.peers, PEER),
+            last == 49
+        );
     }
     ctx.peers.links.remove(&NodeId(2));
-    assert!(!replica.is_dispensable(&ctx, PEER));
+    assert!(!replica.laggards.is_dispensable(&ctx.peers, &replica.core, &replica.peers, PEER));
 }
 
 #[test]
@@ -298,8 +301,8 @@ fn a_proposal_is_neither_sent_nor_retransmitted_to_a_dispensable_laggard() {
     let (mut ctx, mut it) = with_laggard(1);
     it.peers.standings.insert(PEER, Standing { last: Index(49), ..Standing::default() });
     let proposal = Message::PrePrepare { view: it.core.view(), prev: at(50, 1), end: at(51, 1) };
-    (1..=4).for_each(|to| it.send(&mut ctx, NodeId(to), proposal.clone(), &[]));
+    (1..=4).for_each(|to| it.sending().send(&mut ctx, NodeId(to), proposal.clone(), &[]));
     assert_eq!(receivers(&mut ctx, "PrePrepare"), [2, 3]);
-    it.retransmit(&mut ctx);
+    it.sending().retransmit(&mut ctx);
     assert_eq!(receivers(&mut ctx, "PrePrepare"), [2, 3]);
 }

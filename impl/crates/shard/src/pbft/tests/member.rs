@@ -157,7 +157,7 @@ fn a_proposal_is_retransmitted_until_it_is_committed() {
     it.epoch.sender.sign(&mut ctx, &it.core, &it.log, &it.epoch.votes, proposal);
     for (committed, expected) in [(4, &[2, 3, 4][..]), (5, &[])] {
         it.core.state.log = Log::new(at(committed, 1), Vec::new());
-        it.retransmit(&mut ctx);
+        it.sending().retransmit(&mut ctx);
         assert_eq!(receivers(&mut ctx, "PrePrepare"), expected);
     }
 }
