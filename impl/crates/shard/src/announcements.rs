@@ -45,7 +45,7 @@ impl Announcements {
 
     /// Is repeated: nobody acknowledges it, and a peer drops frames until it has stored who we are.
     fn announce_to_all(&mut self, ctx: &mut Context) {
-        let timeout = ctx.options.timers.election_timeout.as_millis() as u64;
+        let timeout = ctx.election_ms();
         self.due = ctx.now.plus(ANNOUNCE_EVERY_ELECTION_TIMEOUTS * timeout);
         self.announced = ctx.peers.counted.len();
         ctx.peers.links.clone().into_iter().for_each(|peer| self.announce(ctx, peer));

@@ -7,7 +7,7 @@ use crate::{
     condition::{Condition, Trouble, UNKNOWN_LINEAGE},
     context::Context,
     growth::Estimator,
-    halt::Halt,
+    halt::{Halt, NotStarted},
     io::Lifecycle,
     member::{Member, Opening},
     pbft, raft,
@@ -73,7 +73,7 @@ impl Running {
         key: GroupKey,
         opening: Opening,
         applied: EntryId,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NotStarted> {
         match record.protocol {
             Protocol::Raft => raft::Replica::begin(ctx, record, key, opening, applied)
                 .map(|raft| Self::Raft(Box::new(raft))),

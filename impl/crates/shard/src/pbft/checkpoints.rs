@@ -5,11 +5,7 @@
 //! digest the checkpoint is stable: the log before it may be discarded, and a member that needs
 //! those entries gets the [state](super::state_transfer) instead.
 
-use super::{
-    core::{Core, timeout_ms},
-    log::Log,
-    state_transfer::Snapshot,
-};
+use super::{core::Core, log::Log, state_transfer::Snapshot};
 use crate::{
     context::Context, corruption, member::Length, signing::signer::Statement, timers::Millis,
     transfers::retention::Retained,
@@ -148,7 +144,7 @@ impl Checkpoints {
     /// committed either, so all members choose the same point.
     pub(super) fn add_unordered(&mut self, ctx: &Context, log: &Log, given: Index) -> bool {
         let Point { at, view } = log.commit_point();
-        let has_waited = ctx.now.since(self.last) >= UNORDERED_TIMEOUTS * timeout_ms(ctx);
+        let has_waited = ctx.now.since(self.last) >= UNORDERED_TIMEOUTS * ctx.election_ms();
         let is_due = has_waited && self.hashing.is_none() && given == at.index;
         if is_due {
             (self.last, self.newest) = (ctx.now, at.index);

@@ -170,8 +170,3 @@ impl Core {
 pub(super) fn delay_ms_max(ctx: &Context) -> u64 {
     ctx.heartbeat_ms().min(20)
 }
-
-/// The election timeout in milliseconds: the unit of PBFT's timeouts.
-pub(super) fn timeout_ms(ctx: &Context) -> u64 {
-    ctx.options.timers.election_timeout.as_millis() as u64
-}

@@ -3,7 +3,7 @@
 
 use super::{
     catch_up::{PART_BYTES, SEGMENT_BYTES},
-    core::{Core, timeout_ms},
+    core::Core,
 };
 use crate::{context::Context, timers::Millis};
 use roadstead_spec::{NodeId, wire::body::PbftBody};
@@ -48,7 +48,7 @@ impl FetchTimer {
 
     /// Whether the time for a small response has passed.
     pub(super) fn is_late(&self, ctx: &Context, doublings: u32) -> bool {
-        ctx.now.since(self.since) >= (timeout_ms(ctx) / 2) << doublings
+        ctx.now.since(self.since) >= (ctx.election_ms() / 2) << doublings
     }
 
     /// Whether a late response may still arrive. Each part earns the source an election timeout, but
@@ -75,7 +75,7 @@ impl FetchTimer {
 
     /// Finds out whether a response is lost or delayed.
     pub(super) fn ping_if_due(&mut self, ctx: &mut Context, core: &Core) {
-        let is_due = self.ping.is_none_or(|(_, at)| ctx.now.since(at) >= timeout_ms(ctx) / 2);
+        let is_due = self.ping.is_none_or(|(_, at)| ctx.now.since(at) >= ctx.election_ms() / 2);
         if is_due && !self.has_pong && !(self.is_announced && self.has_any_pong) {
             let number = self.ping.map_or_else(|| ctx.number(), |(number, _)| number);
             self.ping = Some((number, ctx.now));

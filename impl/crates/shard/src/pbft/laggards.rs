@@ -3,11 +3,7 @@
 //!
 //! Reports are not signed. A false one costs its sender proposals, and others a bounded log.
 
-use super::{
-    Replica,
-    core::{Core, timeout_ms},
-    peers::Peers,
-};
+use super::{Replica, core::Core, peers::Peers};
 use crate::{
     context::{Context, PeerNodes},
     timers::Millis,
@@ -93,13 +89,16 @@ impl Replica {
     /// Retains the log for the laggards, and reports their progress.
     pub(super) fn track_laggards(&mut self, ctx: &mut Context) {
         let Self { core, laggards, log, checkpoints, epoch, .. } = self;
-        if ctx.now.since(laggards.recent.1) >= timeout_ms(ctx) / 2 {
+        if ctx.now.since(laggards.recent.1) >= ctx.election_ms() / 2 {
             (laggards.settled, laggards.recent) = (laggards.recent.0, (core.committed(), ctx.now));
         }
         let nodes = || core.others().chain(core.learners.iter().copied());
         laggards.all.retain(|node, it| {
-            let grace =
-                grace_ms(timeout_ms(ctx), ctx.peers.links.contains(node), it.heard.since(it.since));
+            let grace = grace_ms(
+                ctx.election_ms(),
+                ctx.peers.links.contains(node),
+                it.heard.since(it.since),
+            );
             ctx.now.since(it.heard) < grace && nodes().any(|it| it == *node)
         });
         let needs = |it: &Laggard| it.committed.max(it.checkpoint);

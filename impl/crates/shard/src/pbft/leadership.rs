@@ -1,12 +1,7 @@
 //! Leadership transfer, by the rules of [`roadstead_spec::pbft::transfer`].
 
 use super::{
-    Replica,
-    checkpoints::Checkpoints,
-    core::{Core, timeout_ms},
-    laggards::Laggards,
-    log::Log,
-    peers::Peers,
+    Replica, checkpoints::Checkpoints, core::Core, laggards::Laggards, log::Log, peers::Peers,
     view_change_timer::ViewChangeTimer,
 };
 use crate::{
@@ -102,11 +97,11 @@ impl Transferring<'_> {
     }
 
     fn clock(&self, ctx: &Context) -> Clock {
-        Clock::new(ctx.now.0, timeout_ms(ctx), self.timer.doublings())
+        Clock::new(ctx.now.0, ctx.election_ms(), self.timer.doublings())
     }
 
     fn owes_checkpoint(&self, ctx: &Context) -> bool {
-        let limit = OVERDUE_TIMEOUTS * timeout_ms(ctx);
+        let limit = OVERDUE_TIMEOUTS * ctx.election_ms();
         self.checkpoints.overdue.is_some_and(|since| ctx.now.since(since) >= limit)
     }
 }

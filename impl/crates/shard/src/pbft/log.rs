@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     context::Context,
+    halt::NotStarted,
     progress::weight,
     signing::batch::{change, pack},
     tail::Tail,
@@ -75,13 +76,12 @@ impl Log {
         size: LogSize,
         applied: Index,
         epoch: u64,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NotStarted> {
         let Recovered { hard, base, runs, last, kept: Kept { record, since, entries, .. }, .. } =
             recovered;
         let record = record.as_deref().map_or_else(|| Ok(Record::default()), Record::from_bytes)?;
         let start = once(record.committed).chain(record.restored).find(|at| at.index == *since);
-        let start =
-            start.ok_or("the group's log has lost data: it does not match its stored digests")?;
+        let start = start.ok_or(NotStarted::Digests)?;
         let view = runs.iter().rfind(|run| run.first <= *since).map_or(base.term, |run| run.term);
         let (chain, tail) = (Chain::behind(start, view), Tail::behind(*since));
         let (first, locks) = (base.index.next(), VecDeque::new());
@@ -106,10 +106,7 @@ impl Log {
         log.tail.extend(since.next(), entries);
         let committed = applied.max(*since).max(log.record.ended.unwrap_or_default().index);
         if log.chain.at(committed).is_none() || log.chain.last().index != *last {
-            return Err(
-                "the group's log ends before the last entry that its state machine applied"
-                    .to_owned(),
-            );
+            return Err(NotStarted::LogTooShort);
         }
         log.chain.commit(committed);
         log.proved = log.chain.committed();

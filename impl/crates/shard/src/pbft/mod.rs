@@ -58,8 +58,8 @@ use self::{
     log::Log,
 };
 use crate::{
-    context::Context, intake::Intake, lag::Lag, member::Opening, progress::Progress,
-    signing::signer::Statement,
+    context::Context, halt::NotStarted, intake::Intake, lag::Lag, member::Opening,
+    progress::Progress, signing::signer::Statement,
 };
 use roadstead_applier::{GroupKey, StateEpoch};
 use roadstead_base::epochs::Epoch;
@@ -113,13 +113,10 @@ impl Replica {
         key: GroupKey,
         opening: Opening,
         applied: EntryId,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NotStarted> {
         let Opening { recovered, size, classifier, estimator, epoch } = opening;
         let (node, group, hard) = (ctx.options.node, record.group, recovered.hard);
-        let keys = ctx.options.keys.as_ref().ok_or(
-            "this node has no key, and a pbft group needs one: run `roadstead keys new n1.key`, \
-             and write `key = \"n1.key\"` into the configuration (library: `NodeOptions::keys`)",
-        )?;
+        let keys = ctx.options.keys.as_ref().ok_or(NotStarted::NoKey)?;
         let new_salt = (hard != HardState::new(hard.term, hard.vote)).then_some(ctx.salt);
         let membership =
             Membership::recover(recovered.kept.members.as_deref(), keys, record, new_salt)?;
@@ -227,12 +224,12 @@ fn stored(params: &Params, hard: Hard) -> HardState {
     HardState::new(hard.view, hard.entered.then(|| Paper::primary(params, hard.view)))
 }
 
-fn params(members: &Roster) -> Result<Params, String> {
+fn params(members: &Roster) -> Result<Params, NotStarted> {
     let limits = Limits { open_batches_max: OPEN_BATCHES_MAX };
-    Params::new(&members.nodes(), limits).map_err(|error| error.to_string())
+    Params::new(&members.nodes(), limits).map_err(Into::into)
 }
 
-fn recover(node: NodeId, stored: HardState, log: &Log, of: &Epoch) -> Result<State, String> {
+fn recover(node: NodeId, stored: HardState, log: &Log, of: &Epoch) -> Result<State, NotStarted> {
     let (lock, committed, last) = (log.record.lock, log.chain.committed(), log.chain.last());
     if (stored.term, last, of.number) == (Term(0), Position::default(), 0) {
         return Ok(pbft::found(node));
@@ -242,5 +239,5 @@ fn recover(node: NodeId, stored: HardState, log: &Log, of: &Epoch) -> Result<Sta
     let ends = if last == committed { Vec::new() } else { vec![last] };
     let state =
         pbft::recover(node, hard, pbft::Log::new(committed, ends), log.chain.committed_view());
-    state.map_err(|error| error.to_string())
+    state.map_err(Into::into)
 }

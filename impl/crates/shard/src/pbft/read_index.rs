@@ -1,10 +1,7 @@
 //! Confirms linearizable reads without the log while disks are short of space, by the rules of
 //! [`roadstead_spec::pbft::read`]. Otherwise they share the signatures of a bundle with the writes.
 
-use super::{
-    Replica,
-    core::{Core, timeout_ms},
-};
+use super::{Replica, core::Core};
 use crate::{context::Context, signing::signer::Statement, timers::Millis};
 use roadstead_spec::{
     Index, NodeId,
@@ -67,7 +64,7 @@ impl Round {
 
     /// The request is repeated: it may be lost, and a new view may replace a lock with a shorter one.
     fn send_if_due(&mut self, ctx: &mut Context, core: &Core) {
-        if self.sent.is_none_or(|at| ctx.now.since(at) >= timeout_ms(ctx) / 2) {
+        if self.sent.is_none_or(|at| ctx.now.since(at) >= ctx.election_ms() / 2) {
             self.sent = Some(ctx.now);
             self.record(core.state.id, read::reported(&core.state));
             core.multicast_control(ctx, &PbftBody::ReadIndex { nonce: self.nonce });

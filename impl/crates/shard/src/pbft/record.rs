@@ -1,6 +1,7 @@
 //! A member's durable state besides its view and its log: its lock (the highest prepared
 //! certificate that it knows) with the signatures, and what it needs to restart.
 
+use crate::halt::NotStarted;
 use bytes::Bytes;
 use roadstead_spec::{
     Index,
@@ -61,7 +62,7 @@ impl Record {
         .into()
     }
 
-    pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
+    pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, NotStarted> {
         let bytes = bytes.strip_prefix(&BAR).unwrap_or(bytes);
         let read = postcard::take_from_bytes(bytes).and_then(|(record, rest)| {
             let (evidence, rest) = take_or_default(rest)?;
@@ -69,12 +70,7 @@ impl Record {
             let (base, _) = take_or_default(rest)?;
             Ok(Self { evidence, commits, ended, base, ..record })
         });
-        read.map_err(|error| {
-            format!(
-                "failed to decode this member's stored PBFT voting state ({error}); use the \
-                 version of roadstead that wrote the data directory"
-            )
-        })
+        read.map_err(NotStarted::Record)
     }
 }
 

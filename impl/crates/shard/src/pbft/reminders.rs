@@ -4,7 +4,6 @@
 //! first response was sent. If every member responded to every report, the responses of all groups
 //! would fill that link, and delay the entries that the member needs.
 
-use super::core::timeout_ms;
 use crate::{context::Context, timers::Millis};
 use roadstead_spec::{Index, NodeId, pbft::View, wire::body::Standing};
 use std::mem::discriminant;
@@ -45,7 +44,7 @@ impl Reminders {
         match self.0.iter_mut().find(is_of_kind) {
             None => self.0.push(first),
             Some(last) if last.reminder != reminder => *last = first,
-            Some(last) if ctx.now.since(last.at) >= (timeout_ms(ctx) / 2) << last.doublings => {
+            Some(last) if ctx.now.since(last.at) >= (ctx.election_ms() / 2) << last.doublings => {
                 (last.at, last.doublings) = (ctx.now, (last.doublings + 1).min(DOUBLINGS_MAX));
             }
             Some(_) => return false,

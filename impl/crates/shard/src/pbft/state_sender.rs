@@ -2,7 +2,7 @@
 
 use super::{
     checkpoints::{Point, Proof},
-    core::{Core, timeout_ms},
+    core::Core,
     laggards::id,
     state_transfer::{REFUSAL, Snapshot},
 };
@@ -62,7 +62,8 @@ impl Outgoing {
     }
 
     fn is_over(&self, ctx: &Context) -> bool {
-        let has_lasted = |since, timeouts: u64| ctx.now.since(since) >= timeouts * timeout_ms(ctx);
+        let has_lasted =
+            |since, timeouts: u64| ctx.now.since(since) >= timeouts * ctx.election_ms();
         match &self.stream {
             Some(stream) => stream.is_stalled(ctx) || has_lasted(self.heard, SILENT_TIMEOUTS),
             // If too few have signed for a snapshot, another checkpoint may fare better.

@@ -6,11 +6,7 @@
 //! it beside the data in use, and discards it if it has another digest. So a faulty sender costs one
 //! transfer. This is the receiver's side; [`super::state_sender`] is the other.
 
-use super::{
-    chain::Chain,
-    checkpoints::Proof,
-    core::{Core, timeout_ms},
-};
+use super::{chain::Chain, checkpoints::Proof, core::Core};
 use crate::{
     context::Context, signing::signer::Statement, timers::Millis, transfers::stream::PROBE,
 };
@@ -127,7 +123,7 @@ impl StateReceiver {
     }
 
     pub(super) fn tick(&mut self, ctx: &mut Context, core: &Core, needs_state: bool) {
-        let (now, timeout) = (ctx.now, timeout_ms(ctx));
+        let (now, timeout) = (ctx.now, ctx.election_ms());
         let pulling = self.incoming.as_ref().filter(|it| it.staged.is_none());
         if let Some(it) = pulling.filter(|_| now.since(self.announced) >= timeout) {
             self.announced = now;

@@ -302,10 +302,7 @@ fn the_records_of_a_member_are_part_of_the_format() {
         ..Record::default()
     };
     for prefix in [&[][..], &[0xff; 11]] {
-        assert_eq!(
-            Record::from_bytes(&[prefix, &record.to_bytes()].concat()).as_ref(),
-            Ok(&record)
-        );
+        assert_eq!(Record::from_bytes(&[prefix, &record.to_bytes()].concat()).unwrap(), record);
     }
     let seats = Vec::from_iter((1..=4).flat_map(|node| [node; 33]));
     let founding = [&[1, 14, 1, 1, 2][..], b"kv", &[0; 32], &[4], &seats].concat();

@@ -12,7 +12,7 @@
 
 use super::{
     batcher::{Batcher, BundleId},
-    core::{Core, timeout_ms},
+    core::Core,
     peers::Peers,
 };
 use crate::{context::Context, timers::Millis};
@@ -112,7 +112,7 @@ impl ViewChangeTimer {
         let limit = ctx.options.timers.request_timeout.as_millis() as u64 / 2;
         self.is_unserved = request.is_some_and(|since| ctx.now.since(since) >= limit);
         self.relayed.retain(|by, (bundle, _)| !batcher.is_logged(*by, *bundle));
-        let is_recent = |at: &&Millis| ctx.now.since(**at) < REQUEST_TIMEOUTS * timeout_ms(ctx);
+        let is_recent = |at: &&Millis| ctx.now.since(**at) < REQUEST_TIMEOUTS * ctx.election_ms();
         let heard = peers.last_heard.values().filter(is_recent).count();
         self.is_cut_off = heard + 1 < core.quorum() && !is_recent(&&self.view_changed);
         if heard + 1 < core.quorum() {
@@ -126,12 +126,12 @@ impl ViewChangeTimer {
     /// Whether the awaited view has not yet had a quorum for long enough to begin.
     pub(super) fn is_ahead(&self, ctx: &Context, core: &Core) -> bool {
         core.state.phase == Phase::Changing
-            && ctx.now.since(self.ahead) < timeout_ms(ctx) << self.doublings()
+            && ctx.now.since(self.ahead) < ctx.election_ms() << self.doublings()
     }
 
     /// Whether batches have been open for a whole timeout, and none was committed.
     pub(super) fn is_stuck(&self, ctx: &Context, core: &Core) -> bool {
-        core.has_uncommitted() && ctx.now.since(self.committed.max(self.idle)) >= timeout_ms(ctx)
+        core.has_uncommitted() && ctx.now.since(self.committed.max(self.idle)) >= ctx.election_ms()
     }
 
     /// Whether it is time to retransmit; if so, that interval starts again.
@@ -141,7 +141,7 @@ impl ViewChangeTimer {
             return false;
         }
         let since = self.committed.max(self.idle).max(self.retransmitted);
-        let is_due = ctx.now.since(since) >= timeout_ms(ctx) / 2;
+        let is_due = ctx.now.since(since) >= ctx.election_ms() / 2;
         if is_due {
             self.retransmitted = ctx.now;
         }
@@ -158,7 +158,7 @@ impl ViewChangeTimer {
         request: Option<Millis>,
         checkpoint: Option<Millis>,
     ) -> bool {
-        let (timeout, view_changed) = (timeout_ms(ctx), self.view_changed);
+        let (timeout, view_changed) = (ctx.election_ms(), self.view_changed);
         let is_there = core.primary() == core.state.id || ctx.peers.links.contains(&core.primary());
         let doublings = if is_there { self.doublings() } else { 0 };
         // The start of a wait, if it has lasted `ms` in this view.

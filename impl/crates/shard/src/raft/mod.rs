@@ -40,7 +40,7 @@ mod tests;
 use self::core::Core;
 use crate::{
     context::Context,
-    halt::Halt,
+    halt::{Halt, NotStarted},
     intake::Intake,
     lag::Lag,
     member::{Member, Opening},
@@ -65,7 +65,7 @@ use roadstead_spec::{
     outbox::Outbox,
     raft::{self, Event, LogShape, Params, Unchanged},
 };
-use roadstead_store::{GroupRecord, Kept, OpenedGroup, RESET, Recovered, Write};
+use roadstead_store::{GroupRecord, Kept, OpenedGroup, Recovered, Write};
 use slow_leader::SlowLeader;
 use snapshot_receiver::SnapshotReceiver;
 use snapshot_sender::SnapshotSender;
@@ -111,13 +111,13 @@ impl Replica {
         key: GroupKey,
         opening: Opening,
         applied: EntryId,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NotStarted> {
         let Opening { recovered, size, epoch, classifier, estimator } = opening;
         let Recovered { hard, base, runs, last, configs, history, .. } = recovered;
         let params = params(ctx, &record.members)?;
-        let log = LogShape::from_runs(base, runs, last).map_err(|error| error.to_string())?;
-        let state = raft::recover(ctx.options.node, hard, log.with_configs(configs), applied.index)
-            .map_err(|error| format!("{error}; to repair it, {RESET}"))?;
+        let log = LogShape::from_runs(base, runs, last)?;
+        let state =
+            raft::recover(ctx.options.node, hard, log.with_configs(configs), applied.index)?;
         let is_alone = params.config(&state.log).voters().eq([state.id]);
         let mut replica = Self {
             outbox: Outbox::new(applied.index),
@@ -220,7 +220,7 @@ impl Replica {
     }
 }
 
-fn params(ctx: &Context, members: &[NodeId]) -> Result<Params, String> {
+fn params(ctx: &Context, members: &[NodeId]) -> Result<Params, NotStarted> {
     let limits = &ctx.options.limits;
     let limits = raft::Limits {
         inflight_messages_max: limits.inflight_messages.try_into().unwrap_or(u16::MAX),
@@ -231,5 +231,5 @@ fn params(ctx: &Context, members: &[NodeId]) -> Result<Params, String> {
         keep_entries_transfer: limits.snapshot_keep_entries,
         reads_max: limits.group_reads.try_into().unwrap_or(u32::MAX),
     };
-    Params::new(members, limits).map_err(|error| error.to_string())
+    Params::new(members, limits).map_err(Into::into)
 }

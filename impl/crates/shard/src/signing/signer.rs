@@ -126,6 +126,21 @@ impl Statement {
     }
 }
 
+/// Why the founders of a group cannot sign.
+#[derive(Debug, thiserror::Error)]
+pub enum BadFounders {
+    /// This one has no key.
+    #[error(
+        "member {0} has no key configured; run `roadstead keys show KEY_FILE` on that \
+         node, and add the printed line to that member's [[peer]] in this node's \
+         configuration"
+    )]
+    NoKey(NodeId),
+    /// They are no valid roster.
+    #[error(transparent)]
+    Roster(#[from] BadRoster),
+}
+
 /// A group as it was created, with these keys of its founders.
 ///
 /// # Errors
@@ -134,17 +149,12 @@ pub fn founding(
     cluster: u128,
     record: &GroupRecord,
     key: impl Fn(NodeId) -> Option<PublicKey>,
-) -> Result<Founding, String> {
-    let seat = |&node| match key(node) {
-        Some(key) => Ok(Seat { node, key: *key.as_bytes() }),
-        None => Err(format!(
-            "member {node} has no key configured; run `roadstead keys show KEY_FILE` on that \
-             node, and add the printed line to that member's [[peer]] in this node's \
-             configuration"
-        )),
+) -> Result<Founding, BadFounders> {
+    let seat = |&node| {
+        key(node).map(|key| Seat { node, key: *key.as_bytes() }).ok_or(BadFounders::NoKey(node))
     };
     let seats = record.members.iter().map(seat).collect::<Result<Vec<_>, _>>()?;
-    let founders = seats.try_into().map_err(|bad: BadRoster| bad.to_string())?;
+    let founders = seats.try_into()?;
     let GroupRecord { group, generation, incarnation, .. } = *record;
     let (service, genesis) = (record.service.clone(), Sha256::digest(&record.genesis).into());
     Ok(Founding { cluster, group, generation, incarnation, service, genesis, founders })
@@ -186,7 +196,11 @@ impl Signer {
     ///
     /// # Errors
     /// When a member has no key.
-    pub fn new(keys: &Arc<Keyring>, node: NodeId, record: &GroupRecord) -> Result<Self, String> {
+    pub fn new(
+        keys: &Arc<Keyring>,
+        node: NodeId,
+        record: &GroupRecord,
+    ) -> Result<Self, BadFounders> {
         let founding = founding(keys.cluster, record, |node| keys.nodes.get(&node).copied())?;
         Ok(Self::in_epoch(keys, (node, keys.own.clone()), &founding, Epoch::first(&founding)))
     }

@@ -2,7 +2,7 @@
 //! repeated while it matters.
 
 use super::{
-    super::{Replica, core::timeout_ms, reminders::Reminder},
+    super::{Replica, reminders::Reminder},
     LAPSE_TIMEOUTS, invitation,
     reconfiguration::Reconfiguration,
 };
@@ -144,7 +144,7 @@ impl Replica {
 
     /// Once per heartbeat interval.
     pub(in crate::pbft) fn tick_handover(&mut self, ctx: &mut Context) {
-        let (now, timeout, own) = (ctx.now, timeout_ms(ctx), self.core.state.id);
+        let (now, timeout, own) = (ctx.now, ctx.election_ms(), self.core.state.id);
         let (handover, epoch) = (&mut self.epoch.handover, self.core.epoch());
         handover.ballots.retain(|node, at| node == own || now.since(at) < LAPSE_TIMEOUTS * timeout);
         let is_in_time = now.since(handover.awaited.1) <= (timeout / 2).max(2 * ctx.heartbeat_ms());

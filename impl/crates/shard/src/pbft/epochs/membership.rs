@@ -1,6 +1,9 @@
 //! What a member stores about its group's epochs, and about its own key.
 
-use crate::signing::signer::{Signer, founding};
+use crate::{
+    halt::NotStarted,
+    signing::signer::{Signer, founding},
+};
 use bytes::Bytes;
 use roadstead_base::{
     epochs::Epoch,
@@ -38,14 +41,9 @@ impl Membership {
         keys: &Keyring,
         record: &GroupRecord,
         new_salt: Option<u128>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NotStarted> {
         let stored: Option<Self> =
-            stored.map(postcard::from_bytes).transpose().map_err(|error| {
-                format!(
-                    "failed to decode the group's stored membership ({error}); use the version of \
-                 roadstead that wrote the data directory"
-                )
-            })?;
+            stored.map(postcard::from_bytes).transpose().map_err(NotStarted::Membership)?;
         let salt = new_salt.or(stored.as_ref().and_then(|it| it.salt));
         let approved = match stored {
             Some(stored) if stored.is_confirmed => return Ok(Self { salt, ..stored }),

@@ -22,14 +22,7 @@ pub use operator::NotApproved;
 
 pub(super) use state::EpochState;
 
-use super::{
-    Replica,
-    core::{Core, timeout_ms},
-    log::Log,
-    params,
-    step::NO_PAYLOAD,
-    stored,
-};
+use super::{Replica, core::Core, log::Log, params, step::NO_PAYLOAD, stored};
 use crate::{context::Context, io::Lifecycle, timers::Millis};
 use ballots::Ballots;
 use reconfiguration::Reconfiguration;
@@ -79,7 +72,7 @@ impl Handover {
 
     /// Whether invitations are due. If so, that interval starts again.
     fn is_time_to_invite(&mut self, ctx: &Context) -> bool {
-        let is_due = self.invited.is_none_or(|at| ctx.now.since(at) >= timeout_ms(ctx));
+        let is_due = self.invited.is_none_or(|at| ctx.now.since(at) >= ctx.election_ms());
         if is_due {
             self.invited = Some(ctx.now);
         }
@@ -205,7 +198,7 @@ impl Replica {
         if core.learners.contains(&core.state.id) {
             handover.wanted = Some(ctx.now);
         }
-        handover.wanted.take_if(|at| ctx.now.since(*at) >= LAPSE_TIMEOUTS * timeout_ms(ctx));
+        handover.wanted.take_if(|at| ctx.now.since(*at) >= LAPSE_TIMEOUTS * ctx.election_ms());
         if core.is_member() || handover.wanted.is_some() {
             handover.removed = None;
         } else if handover.removed.is_none() {
