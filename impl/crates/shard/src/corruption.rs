@@ -1,7 +1,7 @@
 //! What both protocols share when members [compare](crate::comparisons) their states: how often
 //! they do, and what an operator reads if one differs.
 
-use crate::context::Context;
+use crate::options::ShardOptions;
 use roadstead_spec::{GroupId, Index};
 use roadstead_store::Protocol;
 
@@ -13,8 +13,8 @@ const PASS_EVERY: u64 = 60;
 pub(crate) const READ_RATE: u64 = 2 << 10;
 
 /// Milliseconds between two comparisons of a whole state of so many bytes.
-pub(crate) fn pause(ctx: &Context, state_bytes: u64) -> u64 {
-    (PASS_EVERY * ctx.election_ms()).max(state_bytes / READ_RATE)
+pub(crate) fn pause(options: &ShardOptions, state_bytes: u64) -> u64 {
+    (PASS_EVERY * options.election_ms()).max(state_bytes / READ_RATE)
 }
 
 /// Why a member has stopped, and how it comes back.

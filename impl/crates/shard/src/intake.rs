@@ -8,9 +8,9 @@
 
 use crate::{
     classifier::Classifier,
-    context::{Context, Requests},
+    context::{Context, Quotas, Requests},
     growth::{Charges, Estimator},
-    io::{Operation, ReplyTo, Request},
+    io::{Operation, Outputs, ReplyTo, Request},
     large::LargeWrites,
     meter::Meter,
     outage::{Outage, RENEWALS_ROOM},
@@ -145,7 +145,8 @@ impl Intake {
         request: &Request,
         is_congested: bool,
     ) -> Option<Rejection> {
-        if apply.lacks_space() || !self.has_space_for(ctx, request.operation.for_machine()) {
+        if apply.lacks_space() || !self.has_space_for(&ctx.quotas, request.operation.for_machine())
+        {
             return Some(Rejection::NoSpace { node: ctx.options.node });
         }
         let (limits, bytes) = (&ctx.options.limits, request.bytes());
@@ -168,11 +169,11 @@ impl Intake {
     }
 
     /// Whether the disk can take what a command rewrites, beside the writes in flight.
-    fn has_space_for(&self, ctx: &Context, command: &[u8]) -> bool {
+    fn has_space_for(&self, quotas: &Quotas, command: &[u8]) -> bool {
         let rewrites = self.estimator.of(command);
         rewrites == Rewrites::default() || {
             let bytes = self.rewrites.increase(&self.estimator, rewrites);
-            ctx.quotas.growth.admits(bytes, self.classifier.may_use_reserve(command))
+            quotas.growth.admits(bytes, self.classifier.may_use_reserve(command))
         }
     }
 
@@ -263,7 +264,7 @@ impl Intake {
             ctx.reports.counters.busy += u64::from(matches!(rejection, Rejection::Busy(_)));
             ctx.reports.counters.no_space +=
                 u64::from(matches!(rejection, Rejection::NoSpace { .. }));
-            self.note_refusal(ctx, &request, &rejection);
+            self.note_refusal(&mut ctx.out, &request, &rejection);
             return self.reject(ctx, request.reply, rejection);
         }
         ctx.quotas.large.note_busy(ctx.now, self.key.local);
@@ -316,21 +317,21 @@ impl Intake {
     }
 
     /// The group could not take renewals just now.
-    pub(crate) fn report_outage(&mut self, ctx: &mut Context) {
-        self.outage.report(&mut ctx.out, self.key);
+    pub(crate) fn report_outage(&mut self, out: &mut Outputs) {
+        self.outage.report(out, self.key);
     }
 
     /// A renewal that is refused through no fault of its client is an outage.
-    fn note_refusal(&mut self, ctx: &mut Context, request: &Request, rejection: &Rejection) {
+    fn note_refusal(&mut self, out: &mut Outputs, request: &Request, rejection: &Rejection) {
         let is_invalid = matches!(rejection, Rejection::Malformed(_) | Rejection::TooLarge { .. });
         if !is_invalid && self.is_renewal(request) {
-            self.report_outage(ctx);
+            self.report_outage(out);
         }
     }
 
     /// Moves large writes to [`Self::arrived`], as far as the group's share of the time reaches.
-    pub(crate) fn admit_large(&mut self, ctx: &mut Context) {
-        ctx.quotas.large.admit_due(ctx.now, self.key.local, &mut self.large, &mut self.arrived);
+    pub(crate) fn admit_large(&mut self, now: Millis, quotas: &mut Quotas) {
+        quotas.large.admit_due(now, self.key.local, &mut self.large, &mut self.arrived);
     }
 
     /// Runs the confirmed reads whose index is at most `given`, the last one that the applier has.
@@ -370,19 +371,19 @@ impl Intake {
 
     /// Answers a write that had arrived and is in no log.
     pub(crate) fn refuse(&mut self, ctx: &mut Context, request: &Request, rejection: Rejection) {
-        self.note_refusal(ctx, request, &rejection);
+        self.note_refusal(&mut ctx.out, request, &rejection);
         self.finish(ctx, request.reply, request.bytes(), rejection.into());
     }
 
     fn finish(&mut self, ctx: &mut Context, reply: ReplyTo, bytes: usize, outcome: Outcome) {
-        self.release(ctx, reply, bytes);
+        self.release(&mut ctx.quotas, reply, bytes);
         ctx.quotas.large.end(ctx.now, bytes);
         ctx.reply(self.group, reply, outcome);
     }
 
-    fn release(&mut self, ctx: &mut Context, reply: ReplyTo, bytes: usize) {
+    fn release(&mut self, quotas: &mut Quotas, reply: ReplyTo, bytes: usize) {
         self.write_bytes = self.write_bytes.saturating_sub(bytes);
-        self.rewrites.end(&mut ctx.quotas.growth.admitted, |it| *it == (reply, bytes));
+        self.rewrites.end(&mut quotas.growth.admitted, |it| *it == (reply, bytes));
     }
 
     /// Answers a request that holds no part of a quota.
@@ -426,7 +427,7 @@ impl Intake {
 
     /// Answers a large write that was still waiting for its turn.
     fn reject_large(&mut self, ctx: &mut Context, request: &Request, rejection: Rejection) {
-        self.release(ctx, request.reply, request.bytes());
+        self.release(&mut ctx.quotas, request.reply, request.bytes());
         self.reject(ctx, request.reply, rejection);
     }
 }

@@ -163,7 +163,7 @@ impl Shard {
             // The process was paused, and renewals may still wait in its sockets.
             self.groups.for_each(&mut self.ctx, |member, ctx| {
                 if member.leads() {
-                    member.intake().report_outage(ctx);
+                    member.intake().report_outage(&mut ctx.out);
                 }
             });
         }

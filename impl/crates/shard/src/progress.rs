@@ -1,8 +1,9 @@
 //! Tracks a group's apply progress, and limits the committed entries in flight to the applier.
 
-use super::{
+use crate::{
     context::{Context, Quotas},
     growth::{self, Charges, Estimator},
+    io::Outputs,
     timers::Millis,
 };
 use roadstead_applier::{GroupKey, Work};
@@ -110,10 +111,10 @@ impl Progress {
 
     /// Has the applier take a digest when it was given the entry that the request names. If it is
     /// past that entry, it answers that it cannot.
-    pub(crate) fn digest(&mut self, ctx: &mut Context, key: GroupKey, request: DigestRequest) {
+    pub(crate) fn digest(&mut self, out: &mut Outputs, key: GroupKey, request: DigestRequest) {
         self.digest = None;
         if request.at <= self.given {
-            ctx.out.job(key, Work::Digest(request));
+            out.job(key, Work::Digest(request));
         } else {
             self.digest = Some(Box::new(request));
         }

@@ -2,7 +2,7 @@
 //!
 //! It compares times and has no absolute limit, so no leader resigns when all disks are slow.
 
-use crate::{context::Context, disk::Times, timers::Millis};
+use crate::{context::Context, disk::Times, options::ShardOptions, timers::Millis};
 use roadstead_spec::Index;
 
 /// The time that slow writes in a row have taken.
@@ -15,9 +15,9 @@ pub(crate) struct Slowness {
 
 impl Slowness {
     /// A write is durable. `None`: it was so before the others had it.
-    pub(crate) fn record(&mut self, ctx: &Context, times: Option<Times>) {
+    pub(crate) fn record(&mut self, options: &ShardOptions, times: Option<Times>) {
         self.lost_ms =
-            times.filter(|it| it.is_slow(&ctx.options)).map_or(0, |it| self.lost_ms + it.own_ms);
+            times.filter(|it| it.is_slow(options)).map_or(0, |it| self.lost_ms + it.own_ms);
         self.others_ms = times.map_or(0, |it| it.others_ms);
     }
 

@@ -161,7 +161,7 @@ impl<'a> Reporter<'a> {
         let slot = self.groups.slot(group).ok_or(NotChanged::NotHere)?;
         match &slot.phase {
             Phase::Running(Running::Raft(replica)) => {
-                replica.alone(self.ctx, &slot.record, command)
+                replica.alone(&self.ctx.peers, &slot.record, command)
             }
             Phase::Running(Running::Pbft(_)) => Err(NotChanged::Fixed),
             _ => Err(NotChanged::NotHere),

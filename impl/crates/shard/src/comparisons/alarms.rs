@@ -40,7 +40,7 @@ impl Alarms {
                             record.group,
                             way_back(record.group, record.protocol)
                         );
-                        self.raise(ctx, record.group, (member, true), reason);
+                        self.raise(ctx.now, record.group, (member, true), reason);
                     }
                 }
             }
@@ -84,14 +84,14 @@ impl Alarms {
              entry {at}; no quorum agrees on one state, so all members keep serving; {advice} \
              ({PAGE})"
         );
-        self.raise(ctx, group, (ctx.options.node, false), reason);
+        self.raise(ctx.now, group, (ctx.options.node, false), reason);
     }
 
     /// This member is outvoted. It hears no more of the others, so alarms about them go.
     pub(super) fn set_stopped(&mut self, ctx: &Context, record: &GroupRecord, at: Index) {
         let own = ctx.options.node;
         self.0.retain(|member, _| *member == own);
-        self.raise(ctx, record.group, (own, true), outvoted(record.group, record.protocol, at));
+        self.raise(ctx.now, record.group, (own, true), outvoted(record.group, record.protocol, at));
     }
 
     /// Alarms about nodes that are no members any more go, and so does that of the last member.
@@ -105,7 +105,7 @@ impl Alarms {
 
     fn raise(
         &mut self,
-        ctx: &Context,
+        now: Millis,
         group: GroupId,
         (member, outvoted): (NodeId, bool),
         reason: String,
@@ -114,7 +114,7 @@ impl Alarms {
         if before.is_none() {
             tracing::error!(%group, %member, "alarm {}: {reason}", Alarm::CORRUPT);
         }
-        let since = before.map_or(ctx.now, |(since, _)| *since);
+        let since = before.map_or(now, |(since, _)| *since);
         let mut alarm = Alarm::new(Alarm::CORRUPT, member.0);
         (alarm.group, alarm.outvoted, alarm.reason) = (Some(group.get()), outvoted, reason);
         self.0.insert(member, (since, alarm));

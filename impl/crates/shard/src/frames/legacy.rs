@@ -61,7 +61,9 @@ impl FrameHandler<'_> {
             Heard::Message(Message::AppendEntriesResponse { result: Err(_), .. })
                 if is_outdated => {}
             Heard::Message(message) => self.groups.with_raft(self.ctx, local, |replica, ctx| {
-                replica.core.note_whole(ctx, || received(peer, &message, &[], &[], true));
+                replica
+                    .core
+                    .note_whole(&mut ctx.records, || received(peer, &message, &[], &[], true));
                 if replica.outbox.is_congested() {
                     ctx.reports.counters.dropped += 1; // as a network may; the disk is far behind
                 } else {

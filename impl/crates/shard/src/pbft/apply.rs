@@ -3,7 +3,7 @@
 use super::catch_up::{SEGMENT_BYTES, SEGMENT_ENTRIES};
 use crate::{
     context::Context,
-    io::{LogRead, ReadFor},
+    io::{LogRead, Outputs, ReadFor},
     progress::Progress,
     signing::batch::whole,
     tail::Tail,
@@ -23,7 +23,7 @@ pub(super) fn next_entries(
         return None;
     }
     let Some(entries) = tail.range(apply.given.next(), apply.released) else {
-        read(ctx, key, apply, SEGMENT_BYTES);
+        read(&mut ctx.out, key, apply, SEGMENT_BYTES);
         return None;
     };
     Some(entries.take(SEGMENT_ENTRIES).cloned().collect())
@@ -31,7 +31,7 @@ pub(super) fn next_entries(
 
 /// Those of the entries that were read from `from` on that the state machine may get now.
 pub(super) fn on_log_read(
-    ctx: &mut Context,
+    out: &mut Outputs,
     key: GroupKey,
     apply: &mut Progress,
     from: Index,
@@ -43,15 +43,15 @@ pub(super) fn on_log_read(
     apply.reading = false;
     entries.truncate((apply.released.0 + 1).saturating_sub(from.0) as usize);
     if whole(&entries) == 0 {
-        read(ctx, key, apply, ENTRY_BYTES_MAX as usize);
+        read(out, key, apply, ENTRY_BYTES_MAX as usize);
         return None;
     }
     Some(entries)
 }
 
-fn read(ctx: &mut Context, key: GroupKey, apply: &mut Progress, bytes_max: usize) {
+fn read(out: &mut Outputs, key: GroupKey, apply: &mut Progress, bytes_max: usize) {
     apply.reading = true;
     let (purpose, from) = (ReadFor::Apply, apply.given.next());
     let entries_max = SEGMENT_ENTRIES.min((apply.released.0 + 1 - from.0) as usize);
-    ctx.out.log_reads.push(LogRead { key, purpose, from, entries_max, bytes_max });
+    out.log_reads.push(LogRead { key, purpose, from, entries_max, bytes_max });
 }

@@ -3,6 +3,7 @@
 use super::{core::Core, step::Payload, time};
 use crate::{
     context::Context,
+    options::ShardOptions,
     signing::batch::{BATCH_ENTRIES_MAX, batch, bytes_of, check_bundle, checkpoint, header},
 };
 use roadstead_spec::{
@@ -88,7 +89,7 @@ impl Batcher {
     /// Queues a bundle at the primary, unless it is invalid or the queue is over its quota.
     pub(super) fn push(&mut self, ctx: &mut Context, core: &Core, bundle: Vec<Entry>) {
         if let Some(header) = self.admit(ctx, core, &bundle)
-            && self.has_room(ctx)
+            && self.has_room(&ctx.options)
         {
             self.enqueue(header.by, (header.boot, header.number), bundle);
         }
@@ -98,14 +99,14 @@ impl Batcher {
     pub(super) fn push_own(&mut self, ctx: &Context, core: &Core, bundle: Vec<Entry>) {
         if let Some(header) = bundle.first().and_then(header)
             && self.takes(ctx, core, &header, &bundle)
-            && self.has_room(ctx)
+            && self.has_room(&ctx.options)
         {
             self.enqueue(header.by, (header.boot, header.number), bundle);
         }
     }
 
-    pub(super) const fn has_room(&self, ctx: &Context) -> bool {
-        self.queue_bytes <= ctx.options.limits.group_write_bytes
+    pub(super) const fn has_room(&self, options: &ShardOptions) -> bool {
+        self.queue_bytes <= options.limits.group_write_bytes
     }
 
     /// Queues entries that end with this bundle. They stay in one batch.
@@ -118,7 +119,7 @@ impl Batcher {
     /// The next batch, if there is something to propose and this member may do so now.
     pub(super) fn next_batch(
         &mut self,
-        ctx: &Context,
+        options: &ShardOptions,
         core: &Core,
         outbox: &Outbox<Message>,
         is_checkpoint_due: bool,
@@ -140,7 +141,7 @@ impl Batcher {
         } else if is_checkpoint_due {
             checkpoint(prev, core.view())
         } else {
-            batch(prev, core.view(), self.take(ctx.options.limits.max_frame_bytes))
+            batch(prev, core.view(), self.take(options.limits.max_frame_bytes))
         };
         Some(Payload { after: prev.index, entries, ends: Vec::new() })
     }

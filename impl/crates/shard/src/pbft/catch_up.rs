@@ -15,7 +15,7 @@ use super::{
     step::{NO_PAYLOAD, Payload},
 };
 use crate::{
-    context::Context,
+    context::{Context, PeerNodes},
     signing::{
         batch::{BATCH_ENTRIES_MAX, bytes_of, is_without_commands, link},
         signer::Statement,
@@ -261,7 +261,7 @@ impl CatchUp {
     }
 
     fn send_fetch(&mut self, ctx: &mut Context, core: &Core, wanted: Option<Position>) {
-        let Some(source) = self.sources.choose(ctx, core) else { return };
+        let Some(source) = self.sources.choose(&ctx.peers, core) else { return };
         let fetch = Fetch { after: core.committed(), wanted, signature_only: false };
         let received = Payload { after: fetch.after, ..NO_PAYLOAD };
         let (since, proof) = (ctx.now, self.target.fetch::<Paper>(wanted));
@@ -288,12 +288,11 @@ impl CatchUp {
     }
 
     /// Whether the next entry is in too few logs to be verified, so that only a state can help.
-    pub(super) fn needs_state(&self, ctx: &Context, core: &Core, peers: &Peers) -> bool {
+    pub(super) fn needs_state(&self, nodes: &PeerNodes, core: &Core, peers: &Peers) -> bool {
         let next = core.committed().next();
         peers.committed(core) >= next
             && !self.is_receiving()
-            && (peers.holding(&ctx.peers, next) < core.weak_quorum()
-                || self.timeouts == TIMEOUTS_MAX)
+            && (peers.holding(nodes, next) < core.weak_quorum() || self.timeouts == TIMEOUTS_MAX)
     }
 
     /// A reply, perhaps to an earlier fetch.

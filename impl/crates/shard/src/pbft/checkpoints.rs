@@ -7,8 +7,8 @@
 
 use super::{core::Core, log::Log, state_transfer::Snapshot};
 use crate::{
-    context::Context, corruption, member::Length, signing::signer::Statement, timers::Millis,
-    transfers::retention::Retained,
+    context::Context, corruption, member::Length, options::ShardOptions,
+    signing::signer::Statement, timers::Millis, transfers::retention::Retained,
 };
 use roadstead_applier::Chunk;
 use roadstead_base::sha256::Sha256;
@@ -106,8 +106,8 @@ impl Checkpoints {
         let is_beyond_shrunk_state =
             kept < ctx.options.limits.snapshot_bytes && self.log_bytes(log) / 2 >= kept;
         let may_differ = has_grown || self.has_lost_member;
-        self.is_log_long(ctx, core, log, 1)
-            || (may_differ && elapsed >= corruption::pause(ctx, self.state_bytes))
+        self.is_log_long(&ctx.options, core, log, 1)
+            || (may_differ && elapsed >= corruption::pause(&ctx.options, self.state_bytes))
             || wanted
             || self.requested
             || (ctx.space.is_short() && has_grown)
@@ -125,8 +125,8 @@ impl Checkpoints {
 
     /// Whether the log has so many times its limit. A digest costs more as the state grows, so the
     /// log must have grown as much.
-    fn is_log_long(&self, ctx: &Context, core: &Core, log: &Log, times: u64) -> bool {
-        let (limits, bytes) = (&ctx.options.limits, self.log_bytes(log) / times);
+    fn is_log_long(&self, options: &ShardOptions, core: &Core, log: &Log, times: u64) -> bool {
+        let (limits, bytes) = (&options.limits, self.log_bytes(log) / times);
         let is_long = self.entries_since_stable(core, log) / times >= limits.snapshot_entries
             || bytes >= limits.snapshot_bytes.saturating_mul(2);
         is_long && bytes >= self.state_bytes
@@ -135,7 +135,7 @@ impl Checkpoints {
     /// A primary that orders no checkpoints would fill all disks: it is asked for one, and then
     /// replaced.
     pub(super) fn check_overdue(&mut self, ctx: &Context, core: &Core, log: &Log) {
-        let is_overdue = self.is_log_long(ctx, core, log, 2);
+        let is_overdue = self.is_log_long(&ctx.options, core, log, 2);
         self.overdue = self.overdue.or(Some(ctx.now)).filter(|_| is_overdue);
     }
 
@@ -171,7 +171,7 @@ impl Checkpoints {
         // A learner signs no digest, and needs its time to catch up.
         core.has_seat().then_some(())?;
         if let Some(before) = self.hashing.take() {
-            before.snapshot.close(ctx, core);
+            before.snapshot.close(&mut ctx.out, core);
         }
         let snapshot = Snapshot::open(ctx, core, core.state.id);
         self.hashing = Some(Hashing { snapshot, of, hash: Sha256::new(), bytes: 0 });
@@ -202,11 +202,11 @@ impl Checkpoints {
         hashing.hash.update(&chunk.items);
         hashing.bytes += chunk.items.len() as u64;
         if !chunk.done {
-            hashing.snapshot.read(ctx, core, chunk.sequence + 1);
+            hashing.snapshot.read(&mut ctx.out, core, chunk.sequence + 1);
             return None;
         }
         let Hashing { snapshot, of: Point { at, view }, hash, bytes } = self.hashing.take()?;
-        snapshot.close(ctx, core);
+        snapshot.close(&mut ctx.out, core);
         self.state_bytes = bytes;
         if !core.has_seat() {
             return None;

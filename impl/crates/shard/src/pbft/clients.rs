@@ -69,12 +69,12 @@ impl Clients {
         expiries: &mut Expiries,
     ) {
         let (node, boot) = (core.state.id, ctx.options.boot);
-        while let Some((command, mut entries)) = expiries.poll(ctx, core) {
+        while let Some((command, mut entries)) = expiries.poll(ctx.now, core) {
             if core.leads()
                 && self.is_current(core)
                 && self.intake.outage.is_known()
                 && self.bundles.last().is_none_or(|number| batcher.has(node, (boot, number)))
-                && batcher.has_room(ctx)
+                && batcher.has_room(&ctx.options)
             {
                 let id = (boot, self.bundles.next());
                 entries.extend(bundle(&core.signer, node, id, [(EntryKind::Command, command)]));
@@ -159,8 +159,10 @@ impl Clients {
                 });
             let count = fitting.count();
             let is_small = count == arrived.len() && Lane::of_bytes(bytes) == Lane::Control;
-            if is_small && let Some(until) = self.bundles.delay(count, ctx.now, delay_ms_max(ctx)) {
-                return core.wake_at(ctx, until);
+            if is_small
+                && let Some(until) = self.bundles.delay(count, ctx.now, delay_ms_max(&ctx.options))
+            {
+                return core.wake_at(&mut ctx.timers, until);
             }
             let split = |Request { operation, deadline, reply }: Request| {
                 let waiter = Waiter { reply, since, deadline, bytes: operation.payload().len() };

@@ -3,9 +3,11 @@
 
 use crate::{
     context::{Context, PeerNodes},
+    options::ShardOptions,
     outgoing::encoded,
     signing::{check::Check, signer::Signer},
-    timers::Millis,
+    timers::{Millis, Timers},
+    trace::Keeper,
 };
 use bytes::Bytes;
 use roadstead_applier::GroupKey;
@@ -33,26 +35,26 @@ pub(crate) struct Core {
 }
 
 impl Core {
-    pub(super) fn step(&mut self, ctx: &mut Context, event: Event) -> Vec<Effect> {
+    pub(super) fn step(&mut self, records: &mut Keeper, event: Event) -> Vec<Effect> {
         let mut effects = Vec::new();
-        let traced = ctx.records.is_whole().then(|| event.clone());
+        let traced = records.is_whole().then(|| event.clone());
         pbft::step(&self.params, &mut self.state, event, &mut effects);
         if let Some(event) = traced {
             let after = Digest::of_state(&self.state);
-            self.trace(ctx, || PbftFact::Stepped { event, effects: effects.clone(), after });
+            self.trace(records, || PbftFact::Stepped { event, effects: effects.clone(), after });
         }
         effects
     }
 
     /// Adds a record to the trace, if the run is traced.
-    pub(super) fn trace(&self, ctx: &mut Context, fact: impl FnOnce() -> PbftFact) {
-        ctx.records.pbft(self.group, self.key.incarnation, fact);
+    pub(super) fn trace(&self, records: &mut Keeper, fact: impl FnOnce() -> PbftFact) {
+        records.pbft(self.group, self.key.incarnation, fact);
     }
 
     /// Arms the group's timer. It keeps only the earliest deadline, so a part that still waits
     /// after it has fired must arm it again.
-    pub(super) fn wake_at(&self, ctx: &mut Context, deadline: Millis) {
-        ctx.timers.arm(self.key.local.0, deadline);
+    pub(super) fn wake_at(&self, timers: &mut Timers, deadline: Millis) {
+        timers.arm(self.key.local.0, deadline);
     }
 
     pub(super) fn epoch(&self) -> &Epoch {
@@ -118,13 +120,13 @@ impl Core {
     }
 
     /// The other members that are connected.
-    pub(super) fn connected(&self, ctx: &Context) -> impl Iterator<Item = NodeId> {
-        self.others().filter(|it| ctx.peers.links.contains(it))
+    pub(super) fn connected(&self, peers: &PeerNodes) -> impl Iterator<Item = NodeId> {
+        self.others().filter(|it| peers.links.contains(it))
     }
 
     /// Sends a small frame to those.
     pub(super) fn multicast_control(&self, ctx: &mut Context, body: &PbftBody<'_>) {
-        let members = Vec::from_iter(self.connected(ctx));
+        let members = Vec::from_iter(self.connected(&ctx.peers));
         members.into_iter().for_each(|to| self.send(ctx, to, Lane::Control, body));
     }
 
@@ -167,6 +169,6 @@ impl Core {
 
 /// How long work may be delayed so that more requests share its cost. Beyond one tick, the group
 /// would appear stalled.
-pub(super) fn delay_ms_max(ctx: &Context) -> u64 {
-    ctx.heartbeat_ms().min(20)
+pub(super) fn delay_ms_max(options: &ShardOptions) -> u64 {
+    options.heartbeat_ms().min(20)
 }

@@ -7,7 +7,10 @@
 //! A deferred COMMIT is unverified and counts for nothing, as if it were still in the network.
 
 use super::core::{Core, delay_ms_max};
-use crate::{context::Context, timers::Millis};
+use crate::{
+    context::Context,
+    timers::{Millis, Timers},
+};
 use roadstead_spec::{Index, pbft::Message, wire::body::Signed};
 
 /// Consecutive batches whose COMMITs may be deferred. They stay open, so this must leave room below
@@ -40,12 +43,18 @@ impl DeferredCommits {
     }
 
     /// The next COMMIT to verify now. The newest come first, since they may supersede the rest.
-    pub(super) fn poll(&mut self, ctx: &mut Context, core: &Core, urgent: bool) -> Option<Signed> {
-        if urgent || self.are_due(core, ctx.now) {
+    pub(super) fn poll(
+        &mut self,
+        now: Millis,
+        timers: &mut Timers,
+        core: &Core,
+        urgent: bool,
+    ) -> Option<Signed> {
+        if urgent || self.are_due(core, now) {
             return self.commits.pop().map(|(_, signed)| signed);
         }
         if !self.commits.is_empty() {
-            core.wake_at(ctx, self.deadline);
+            core.wake_at(timers, self.deadline);
         }
         None
     }
@@ -54,7 +63,7 @@ impl DeferredCommits {
         self.commits.retain(|(index, _)| *index > committed);
         // Those that remain must not wait a second time.
         if self.commits.is_empty() {
-            self.deadline = ctx.now.plus(delay_ms_max(ctx));
+            self.deadline = ctx.now.plus(delay_ms_max(&ctx.options));
         }
     }
 

@@ -61,7 +61,7 @@ impl Evidence {
             let advice = Equivocation::ADVICE;
             tracing::error!(group = %core.group, member = %by, view = %one.view, "{advice}");
             log.record.evidence.push([one, other]);
-            log.save_record(ctx);
+            log.save_record(&mut ctx.out);
             core.multicast(ctx, &PbftBody::Proposals(one, Some(Box::new(other))));
         }
     }

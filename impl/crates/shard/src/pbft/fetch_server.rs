@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    io::{LogRead, ReadFor},
+    io::{LogRead, Outputs, ReadFor},
     signing::{
         batch::{link, pack, unpack},
         signer::Statement,
@@ -68,13 +68,13 @@ impl FetchServer {
             }
         }
         if !self.0.contains_key(&to) {
-            self.read(ctx, core, job);
+            self.read(&mut ctx.out, core, job);
         }
     }
 
-    fn read(&mut self, ctx: &mut Context, core: &Core, job: Job) {
+    fn read(&mut self, out: &mut Outputs, core: &Core, job: Job) {
         self.0.insert(job.to, job);
-        ctx.out.log_reads.push(LogRead {
+        out.log_reads.push(LogRead {
             key: core.key,
             purpose: ReadFor::Send(job.to),
             from: job.fetch.after.next(),
@@ -102,7 +102,7 @@ impl FetchServer {
             Some(end) if job.fetch.signature_only => job.reply(ctx, core, Some(end), []),
             Some(end) => job.reply(ctx, core, Some(end), &read[..through(end)]),
             None if job.first_only => {}
-            None => self.read(ctx, core, Job { first_only: true, ..job }),
+            None => self.read(&mut ctx.out, core, Job { first_only: true, ..job }),
         }
     }
 }

@@ -61,7 +61,7 @@ impl FetchTimer {
         doublings: u32,
     ) -> bool {
         let earned = self.parts.min(SEGMENT_BYTES / PART_BYTES) as u64;
-        let awaits_pong = !self.has_pong && core.connected(ctx).any(|it| it == source);
+        let awaits_pong = !self.has_pong && core.connected(&ctx.peers).any(|it| it == source);
         (self.is_announced || awaits_pong) && !ctx.is_overdue(self.since, earned, doublings)
     }
 
@@ -69,7 +69,7 @@ impl FetchTimer {
     /// source cannot bring this about: f + 1 members include a correct one.
     pub(super) fn is_congested(&self, ctx: &Context, core: &Core, doublings: u32) -> bool {
         !self.has_any_pong
-            && core.connected(ctx).count() >= core.weak_quorum()
+            && core.connected(&ctx.peers).count() >= core.weak_quorum()
             && !ctx.is_overdue(self.since, 0, doublings)
     }
 

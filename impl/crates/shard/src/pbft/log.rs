@@ -9,6 +9,7 @@ use super::{
 use crate::{
     context::Context,
     halt::NotStarted,
+    io::Outputs,
     progress::weight,
     signing::batch::{change, pack},
     tail::Tail,
@@ -154,14 +155,14 @@ impl Log {
         self.change.as_ref().filter(|it| it.at == at).map_or(Point { at, view }, |it| it.before)
     }
 
-    fn save(&mut self, ctx: &mut Context, proves: Option<Position>, write: Write) {
+    fn save(&mut self, out: &mut Outputs, proves: Option<Position>, write: Write) {
         self.last_save = self.last_save.next();
         self.saves.push_back((self.last_save, proves));
-        self.submit(ctx, self.last_save, write);
+        self.submit(out, self.last_save, write);
     }
 
     pub(super) fn save_members(&mut self, ctx: &mut Context, members: Bytes) -> Ticket {
-        self.save(ctx, None, Write::KeepMembers(members));
+        self.save(&mut ctx.out, None, Write::KeepMembers(members));
         self.last_save
     }
 
@@ -185,7 +186,7 @@ impl Log {
     pub(super) fn unfence(&mut self, ctx: &mut Context, hard: HardState) {
         self.hard = hard;
         self.save(
-            ctx,
+            &mut ctx.out,
             None,
             Write::Persist { hard: Some(hard), truncate_from: None, append: None },
         );
@@ -195,15 +196,15 @@ impl Log {
         Write::Keep { record: self.record.to_bytes(), since: self.record.committed.index }
     }
 
-    pub(super) fn submit(&self, ctx: &mut Context, ticket: Ticket, write: Write) {
+    pub(super) fn submit(&self, out: &mut Outputs, ticket: Ticket, write: Write) {
         let (local, incarnation) = (self.key.local, self.key.incarnation);
-        ctx.out.submissions.push(Submission { local, incarnation, ticket: ticket.0, write });
+        out.submissions.push(Submission { local, incarnation, ticket: ticket.0, write });
     }
 
     /// Writes the record. It needs no ticket: whatever depends on it waits for a later write, and
     /// writes become durable in order.
-    pub(super) fn save_record(&self, ctx: &mut Context) {
-        self.submit(ctx, Ticket::NONE, self.keep());
+    pub(super) fn save_record(&self, out: &mut Outputs) {
+        self.submit(out, Ticket::NONE, self.keep());
     }
 
     /// View and vote, if they must be written. A new lock alone changes neither, and is no reason
@@ -223,7 +224,7 @@ impl Log {
         (self.record.lock, self.record.votes) = (lock, votes);
         self.record.truncated = Truncated::default();
         (self.record.committed, self.record.restored) = (self.commit_point().at, None);
-        self.save_record(ctx);
+        self.save_record(&mut ctx.out);
     }
 
     /// The record's COMMITs are written with the next lock. With `saves_proof` they are written
@@ -232,12 +233,12 @@ impl Log {
         self.chain.commit(committed.index);
         if committed.index.0 - self.record.committed.index.0 > UNRECORDED_MAX {
             (self.record.committed, self.record.restored) = (self.commit_point().at, None);
-            self.save_record(ctx);
+            self.save_record(&mut ctx.out);
         }
         let ends = self.change_index() == Some(committed.index);
         self.record.ended = ends.then_some(committed).or(self.record.ended);
         if saves_proof || ends {
-            self.save(ctx, Some(committed), self.keep());
+            self.save(&mut ctx.out, Some(committed), self.keep());
         } else {
             self.proved = committed;
         }
@@ -264,7 +265,7 @@ impl Log {
         if from <= lock.index && self.chain.holds(lock) {
             let entries = self.tail.range(from, lock.index).into_iter().flatten();
             self.record.truncated = Truncated { after: from.prev(), packed: pack(entries) };
-            self.save_record(ctx);
+            self.save_record(&mut ctx.out);
         }
         self.tail.change(&mut ctx.quotas, |tail| tail.truncate_from(from));
         self.size.truncate(from);
@@ -278,7 +279,7 @@ impl Log {
         (self.chain, self.size) = (Chain::behind(at, view), LogSize::default());
         (self.first, self.record.restored) = (at.index.next(), Some(at));
         (self.change, self.proved) = (None, at);
-        self.save_record(ctx);
+        self.save_record(&mut ctx.out);
     }
 
     /// Discards the entries through `through`, of a log that ends at `last`.
@@ -286,11 +287,11 @@ impl Log {
         if self.record.committed.index < through {
             // A restart computes the digests from the recorded position on.
             self.record.committed = self.commit_point().at;
-            self.save_record(ctx);
+            self.save_record(&mut ctx.out);
         }
         self.first = through.next();
         self.size.compact(through, last);
-        self.submit(ctx, Ticket::NONE, Write::Compact { through });
+        self.submit(&mut ctx.out, Ticket::NONE, Write::Compact { through });
     }
 
     /// Drops applied entries from memory.

@@ -3,7 +3,7 @@
 use super::{Replica, apply, evidence::equivocation, state_transfer::Snapshot, step::NO_PAYLOAD};
 use crate::{
     condition::{Condition, Trouble},
-    context::Context,
+    context::{Context, PeerNodes, Requests},
     halt::Halt,
     intake::{Intake, STOPPED, machine_request},
     io::{LogRead, Operation, Origin, ReadFor, ReplyTo, Request},
@@ -32,7 +32,7 @@ use roadstead_store::entry::Entry;
 
 impl Member for Replica {
     fn request(&mut self, ctx: &mut Context, origin: Origin, mut request: Request) {
-        self.update_crashed(ctx);
+        self.update_crashed(&mut ctx.requests);
         ctx.requests.crashed.strengthen(self.core.key.local, origin, &mut request);
         if let Some(rejection) = self.without_vote(&request) {
             return self.clients.intake.reject(ctx, request.reply, rejection);
@@ -51,7 +51,7 @@ impl Member for Replica {
     }
 
     fn admit_large(&mut self, ctx: &mut Context) {
-        self.clients.intake.admit_large(ctx);
+        self.clients.intake.admit_large(ctx.now, &mut ctx.quotas);
         self.flush_arrived(ctx);
     }
 
@@ -73,12 +73,12 @@ impl Member for Replica {
         let is_saving_members = !self.log.are_members_saved();
         if self.log.on_durable(ticket) {
             if is_saving_members {
-                self.core.trace_epoch(ctx, || EpochFact::Saved(ticket));
+                self.core.trace_epoch(&mut ctx.records, || EpochFact::Saved(ticket));
             }
             self.release_entries(ctx);
             return self.settle(ctx);
         }
-        self.core.trace(ctx, || PbftFact::Durable(ticket));
+        self.core.trace(&mut ctx.records, || PbftFact::Durable(ticket));
         let mut actions = Vec::new();
         self.outbox.durable(ticket, &mut actions);
         self.slow_primary.on_durable(ctx, self.epoch.timer.disk_wait);
@@ -91,7 +91,7 @@ impl Member for Replica {
         let core = &self.core;
         match outcome {
             Outcome::Applied { through, answers, content } => {
-                core.trace(ctx, || PbftFact::Applied(content));
+                core.trace(&mut ctx.records, || PbftFact::Applied(content));
                 self.apply.done(ctx, through);
                 if ctx.reports.tells_applied {
                     ctx.out.applied.push((core.group, through.index));
@@ -130,7 +130,7 @@ impl Member for Replica {
                 self.expiries.on_outage();
             }
             Outcome::Installed { applied, .. } => {
-                core.trace(ctx, || PbftFact::Installed(applied));
+                core.trace(&mut ctx.records, || PbftFact::Installed(applied));
                 self.apply.done(ctx, applied);
                 if ctx.reports.tells_applied {
                     ctx.out.applied.push((core.group, applied.index));
@@ -138,7 +138,7 @@ impl Member for Replica {
             }
             Outcome::SnapshotOpened { transfer, .. } => {
                 if self.checkpoints.is_hashing(Snapshot(transfer.number)) {
-                    Snapshot(transfer.number).read(ctx, core, 0);
+                    Snapshot(transfer.number).read(&mut ctx.out, core, 0);
                 }
             }
             Outcome::SnapshotChunk { transfer, chunk } => {
@@ -160,7 +160,7 @@ impl Member for Replica {
                 {
                     self.step(ctx, event, &NO_PAYLOAD);
                     // If the step has not taken the state, it is not needed any more.
-                    self.state_receiver.abort(ctx, &self.core);
+                    self.state_receiver.abort(&mut ctx.out, &self.core);
                 }
             }
             Outcome::StageRefused { transfer, .. } => self.state_receiver.on_refused(transfer),
@@ -183,7 +183,7 @@ impl Member for Replica {
         if let ReadFor::Send(to) = read.purpose {
             self.fetch_server.on_read(ctx, &self.core, &self.log, to, &entries);
         } else if let Some(entries) =
-            apply::on_log_read(ctx, self.core.key, &mut self.apply, read.from, entries)
+            apply::on_log_read(&mut ctx.out, self.core.key, &mut self.apply, read.from, entries)
         {
             self.give(ctx, entries);
             self.pump_apply(ctx);
@@ -200,7 +200,7 @@ impl Member for Replica {
 
     fn on_tick(&mut self, ctx: &mut Context) {
         self.tick_handover(ctx);
-        self.update_crashed(ctx);
+        self.update_crashed(&mut ctx.requests);
         if self.apply.lacks_space() {
             self.pump_apply(ctx);
         }
@@ -216,7 +216,7 @@ impl Member for Replica {
 
         let needs_state = !self.is_removed()
             && self.epoch.timer.is_stalled()
-            && self.epoch.catch_up.needs_state(ctx, core, &self.peers);
+            && self.epoch.catch_up.needs_state(&ctx.peers, core, &self.peers);
         self.epoch.state_sender.tick(ctx, core, self.checkpoints.has_digest_pending());
         self.state_receiver.tick(ctx, core, needs_state);
         if self.is_checkpoint_wanted()
@@ -237,7 +237,7 @@ impl Member for Replica {
         let oldest = self.clients.bundles.oldest(core.committed()).into_iter().chain(change).min();
         // A primary without a quorum stays in its view, and backups refuse renewals meanwhile.
         if core.leads() && (self.epoch.timer.is_cut_off || self.epoch.timer.is_stuck(ctx, core)) {
-            self.clients.intake.report_outage(ctx);
+            self.clients.intake.report_outage(&mut ctx.out);
         }
         let committed = core.committed().max(self.peers.committed(core));
         let last = core.state.log.last().index;
@@ -288,7 +288,7 @@ impl Member for Replica {
     }
 
     fn bulk_lost(&mut self, ctx: &mut Context, peer: NodeId) {
-        self.epoch.state_sender.on_disconnect(ctx, peer);
+        self.epoch.state_sender.on_disconnect(&mut ctx.transfers, peer);
         self.epoch.catch_up.on_disconnect(peer);
     }
 
@@ -448,7 +448,7 @@ impl Member for Replica {
         let evidence = self.log.record.evidence.iter();
         status.equivocations =
             evidence.filter_map(|it| equivocation(core, &self.membership, it)).collect();
-        let leaderless = || self.unavailable(ctx).map(|why| format!("no leader: {why}"));
+        let leaderless = || self.unavailable(&ctx.peers).map(|why| format!("no leader: {why}"));
         status.unavailable = self.reconfiguration().without_seat().or_else(leaderless);
     }
 
@@ -495,9 +495,9 @@ impl Replica {
         }
     }
 
-    fn update_crashed(&self, ctx: &mut Context) {
+    fn update_crashed(&self, requests: &mut Requests) {
         let floor = || Some(self.log.chain.last().index);
-        ctx.requests.crashed.update(self.core.key.local, self.apply.given, floor);
+        requests.crashed.update(self.core.key.local, self.apply.given, floor);
     }
 
     pub(super) fn multicast_standing(&self, ctx: &mut Context) {
@@ -516,10 +516,10 @@ impl Replica {
     }
 
     /// Why the group has no leader just now.
-    fn unavailable(&self, ctx: &Context) -> Option<String> {
+    fn unavailable(&self, peers: &PeerNodes) -> Option<String> {
         let core = &self.core;
         let (quorum, members) = (core.quorum(), core.params.members().len());
-        let is_away = |id: &NodeId| !ctx.peers.links.contains(id) || self.peers.absent.contains(id);
+        let is_away = |id: &NodeId| !peers.links.contains(id) || self.peers.absent.contains(id);
         let away: Vec<String> = core.others().filter(is_away).map(|id| id.to_string()).collect();
         if core.others().count() + 1 - away.len() < quorum {
             let away = away.join(", ");

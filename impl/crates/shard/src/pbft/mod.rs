@@ -136,7 +136,7 @@ impl Replica {
             learners: Vec::new(),
             timed: classifier.timed,
         };
-        core.trace(ctx, || PbftFact::Recovered {
+        core.trace(&mut ctx.records, || PbftFact::Recovered {
             params: Box::new(core.params.clone()),
             state: Box::new(core.state.clone()),
             applied,

@@ -18,7 +18,7 @@ pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
     let is_idle = !replica.is_busy()
         && core.votes()
         && replica.epoch.handover.is_idle()
-        && replica.reconfiguration().uninformed(ctx).is_empty()
+        && replica.reconfiguration().uninformed(&ctx.peers).is_empty()
         && replica.apply.applied.index == core.committed()
         && replica.epoch.batcher.queue.is_empty()
         && replica.epoch.timer.is_idle()

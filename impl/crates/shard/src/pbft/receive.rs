@@ -201,7 +201,8 @@ impl Replica {
     pub(super) fn poll_deferred(&mut self, ctx: &mut Context) -> Option<Check> {
         let is_urgent = self.awaits_commit();
         loop {
-            let signed = self.epoch.deferred.poll(ctx, &self.core, is_urgent)?;
+            let signed =
+                self.epoch.deferred.poll(ctx.now, &mut ctx.timers, &self.core, is_urgent)?;
             if self.is_relevant(ctx, &signed) {
                 return Some(self.core.check(signed));
             }

@@ -5,6 +5,7 @@ use super::{Replica, core::Core, laggards::Laggards, log::Log, peers::Peers, vot
 use crate::{
     context::Context,
     signing::{batch::pack, signer::Statement},
+    trace::Keeper,
 };
 use bytes::Bytes;
 use roadstead_spec::{
@@ -35,7 +36,7 @@ impl Sender {
     /// Signs a message and adds the signatures that prove it, unless it is the last one again.
     pub(super) fn sign(
         &mut self,
-        ctx: &mut Context,
+        records: &mut Keeper,
         core: &Core,
         log: &Log,
         votes: &Votes,
@@ -44,7 +45,7 @@ impl Sender {
         if let Some(last) = self.sent.last().filter(|last| last.message == message) {
             return last.clone();
         }
-        core.trace(ctx, || PbftFact::Signed(message.clone()));
+        core.trace(records, || PbftFact::Signed(message.clone()));
         let signature = core.signer.sign(&Statement::of(&message));
         let (lock, changes) = match &message {
             Message::ViewChange { .. } => (log.record.votes.clone(), Vec::new()),
@@ -106,7 +107,7 @@ impl Sending<'_> {
         if !self.core.votes() || !self.core.counts(message.view()) {
             return;
         }
-        let signed = self.sender.sign(ctx, self.core, self.log, self.votes, message);
+        let signed = self.sender.sign(&mut ctx.records, self.core, self.log, self.votes, message);
         match signed.message {
             Message::PrePrepare { end, .. } => {
                 if self.sender.proposal.0 != end {

@@ -43,17 +43,17 @@ impl SlowPrimary {
     /// The disk has finished a write that it had since `disk_wait`.
     pub(super) fn on_durable(&mut self, ctx: &Context, disk_wait: Option<Millis>) {
         if std::mem::replace(&mut self.synced, ctx.now) != ctx.now {
-            self.slowness.record(ctx, self.times(ctx, disk_wait));
+            self.slowness.record(&ctx.options, self.times(ctx.now, disk_wait));
         }
     }
 
     pub(super) fn check(&self, ctx: &mut Context, disk_wait: Option<Millis>) -> bool {
-        self.slowness.check(ctx, self.times(ctx, disk_wait))
+        self.slowness.check(ctx, self.times(ctx.now, disk_wait))
     }
 
-    fn times(&self, ctx: &Context, disk_wait: Option<Millis>) -> Option<Times> {
-        let so_far = self.sent.map_or(0, |(_, sent)| ctx.now.since(sent));
-        Some(Times { own_ms: ctx.now.since(disk_wait?), others_ms: self.backups_ms?.max(so_far) })
+    fn times(&self, now: Millis, disk_wait: Option<Millis>) -> Option<Times> {
+        let so_far = self.sent.map_or(0, |(_, sent)| now.since(sent));
+        Some(Times { own_ms: now.since(disk_wait?), others_ms: self.backups_ms?.max(so_far) })
     }
 }
 

@@ -7,9 +7,10 @@ use super::{
     state_transfer::{REFUSAL, Snapshot},
 };
 use crate::{
-    context::Context,
+    context::{Context, PeerNodes},
+    io::Outputs,
     timers::Millis,
-    transfers::{Margin, SILENT_TIMEOUTS, STALLED_TIMEOUTS, stream::Stream},
+    transfers::{Margin, SILENT_TIMEOUTS, STALLED_TIMEOUTS, Transfers, stream::Stream},
 };
 use roadstead_applier::Chunk;
 use roadstead_spec::{
@@ -48,17 +49,17 @@ impl Outgoing {
         self.snapshot.is_some_and(|(own, _)| own == snapshot)
     }
 
-    fn close(&mut self, ctx: &mut Context, core: &Core) {
+    fn close(&mut self, out: &mut Outputs, core: &Core) {
         match (self.snapshot.take(), self.stream.take()) {
-            (_, Some(mut stream)) => stream.close(ctx),
-            (Some((snapshot, _)), None) => snapshot.close(ctx, core),
+            (_, Some(mut stream)) => stream.close(out),
+            (Some((snapshot, _)), None) => snapshot.close(out, core),
             (None, None) => {}
         }
     }
 
     /// A receiver that has restarted ignores the chunks, which would delay its next transfer.
-    fn is_orphaned(&self, ctx: &Context) -> bool {
-        self.stream.is_some() && ctx.peers.boots.get(&self.to).copied() != self.boot
+    fn is_orphaned(&self, peers: &PeerNodes) -> bool {
+        self.stream.is_some() && peers.boots.get(&self.to).copied() != self.boot
     }
 
     fn is_over(&self, ctx: &Context) -> bool {
@@ -107,7 +108,7 @@ impl StateSender {
 
     fn end(&mut self, ctx: &mut Context, core: &Core, is_over: impl Fn(&Outgoing) -> bool) {
         for mut it in self.0.extract_if(.., |it| is_over(it)) {
-            it.close(ctx, core);
+            it.close(&mut ctx.out, core);
             ctx.transfers.end(id(core, it.to));
         }
     }
@@ -151,7 +152,7 @@ impl StateSender {
     pub(super) fn on_checkpoint(&mut self, ctx: &mut Context, core: &Core, of: Point) {
         for it in self.0.iter_mut().filter(|it| it.admitted.is_some() && it.offered.is_none()) {
             // An earlier checkpoint gets no more votes, since only each member's newest one counts.
-            it.close(ctx, core);
+            it.close(&mut ctx.out, core);
             (it.snapshot, it.admitted) =
                 (Some((Snapshot::open(ctx, core, it.to), of)), Some(ctx.now));
         }
@@ -186,8 +187,9 @@ impl StateSender {
         let stream =
             it.stream.get_or_insert(Stream::new(ctx.now, core.key, from, snapshot.id(core)));
         let next = sequence & !REFUSAL;
-        let goes_on =
-            stream.acknowledge(ctx, next) || next == sequence || stream.on_refusal(ctx, next);
+        let goes_on = stream.acknowledge(ctx.now, &mut ctx.transfers, next)
+            || next == sequence
+            || stream.on_refusal(ctx, next);
         if !goes_on || stream.is_delivered() {
             self.end(ctx, core, |it| it.to == from);
         }
@@ -195,10 +197,10 @@ impl StateSender {
     }
 
     /// The connection to `peer` broke.
-    pub(super) fn on_disconnect(&mut self, ctx: &mut Context, peer: NodeId) {
+    pub(super) fn on_disconnect(&mut self, transfers: &mut Transfers, peer: NodeId) {
         let streams = self.0.iter_mut().filter(|it| it.to == peer).flat_map(|it| &mut it.stream);
         for stream in streams {
-            stream.rewind(ctx);
+            stream.rewind(transfers);
             stream.on_disconnect();
         }
     }
@@ -208,14 +210,14 @@ impl StateSender {
         if let Some(Outgoing { stream: Some(stream), .. }) =
             self.0.iter_mut().find(|it| it.sends(of))
         {
-            stream.push(ctx, chunk);
+            stream.push(&mut ctx.out, chunk);
             self.pump(ctx, core);
         }
     }
 
     /// Notes whose turn has come, and sends what the window allows.
     pub(super) fn pump(&mut self, ctx: &mut Context, core: &Core) {
-        self.end_if(ctx, core, Outgoing::is_orphaned);
+        self.end_if(ctx, core, |it, ctx| it.is_orphaned(&ctx.peers));
         for it in &mut self.0 {
             if ctx.transfers.is_admitted(id(core, it.to)) {
                 it.admitted.get_or_insert(ctx.now);

@@ -8,7 +8,8 @@
 
 use super::{chain::Chain, checkpoints::Proof, core::Core};
 use crate::{
-    context::Context, signing::signer::Statement, timers::Millis, transfers::stream::PROBE,
+    context::Context, io::Outputs, signing::signer::Statement, timers::Millis,
+    transfers::stream::PROBE,
 };
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
 use roadstead_base::env::batch_size;
@@ -47,12 +48,12 @@ impl Snapshot {
         snapshot
     }
 
-    pub(super) fn read(self, ctx: &mut Context, core: &Core, sequence: u64) {
-        ctx.out.job(core.key, Work::SnapshotRead { transfer: self.id(core), sequence });
+    pub(super) fn read(self, out: &mut Outputs, core: &Core, sequence: u64) {
+        out.job(core.key, Work::SnapshotRead { transfer: self.id(core), sequence });
     }
 
-    pub(super) fn close(self, ctx: &mut Context, core: &Core) {
-        ctx.out.job(core.key, Work::SnapshotClose { transfer: self.id(core) });
+    pub(super) fn close(self, out: &mut Outputs, core: &Core) {
+        out.job(core.key, Work::SnapshotClose { transfer: self.id(core) });
     }
 
     pub(super) fn id(self, core: &Core) -> TransferId {
@@ -132,7 +133,7 @@ impl StateReceiver {
         match pulling {
             Some(it) if ctx.is_overdue(it.heard, 0, self.timeouts) => {
                 self.timeouts = (self.timeouts + 1).min(DOUBLINGS_MAX);
-                self.abort(ctx, core);
+                self.abort(&mut ctx.out, core);
             }
             // The last request may have been lost.
             Some(it) if now.since(it.heard.max(self.asked)) >= timeout => {
@@ -153,9 +154,9 @@ impl StateReceiver {
     }
 
     /// Discards the incoming state, if there is one.
-    pub(super) fn abort(&mut self, ctx: &mut Context, core: &Core) {
+    pub(super) fn abort(&mut self, out: &mut Outputs, core: &Core) {
         if let Some(Incoming { staging, .. }) = self.incoming.take() {
-            ctx.out.job(core.key, Work::StageAbort { transfer: staging });
+            out.job(core.key, Work::StageAbort { transfer: staging });
         }
     }
 
@@ -217,7 +218,7 @@ impl StateReceiver {
             }
             return ctx.out.job(core.key, Work::StageChunk { transfer: it.staging, chunk });
         }
-        self.abort(ctx, core);
+        self.abort(&mut ctx.out, core);
         roadstead_base::group_warn!(
             group = %core.group,
             member = %id.sender,

@@ -91,8 +91,13 @@ impl Replica {
         let change = self.epoch.handover.unordered(&self.log).map(|(change, _)| change);
         let is_wanted = self.is_checkpoint_wanted();
         let is_due = self.checkpoints.is_due(ctx, &self.core, &self.log, is_wanted);
-        let mut batch =
-            self.epoch.batcher.next_batch(ctx, &self.core, &self.outbox, is_due, change)?;
+        let mut batch = self.epoch.batcher.next_batch(
+            &ctx.options,
+            &self.core,
+            &self.outbox,
+            is_due,
+            change,
+        )?;
         let branch = self.log.chain.branch(batch.after, &batch.entries);
         batch.ends = branch.map(|branch| branch.ends).unwrap_or_default();
         let Some(&end) = batch.ends.last() else {
@@ -107,7 +112,7 @@ impl Replica {
 
     pub(super) fn step(&mut self, ctx: &mut Context, event: Event, new: &Payload) {
         let before = self.core.state.hard;
-        let effects = self.core.step(ctx, event);
+        let effects = self.core.step(&mut ctx.records, event);
         self.carry_out(ctx, before, effects, new);
     }
 
@@ -147,7 +152,7 @@ impl Replica {
             roadstead_base::group_info!(group = %core.group, %view, entered, %primary, "PBFT view changed");
             if entered {
                 // Unlike a term, a view begins without an entry that would tell the machine.
-                self.clients.intake.report_outage(ctx);
+                self.clients.intake.report_outage(&mut ctx.out);
                 self.clients.resubmit(ctx, core, &mut self.epoch.batcher);
             }
         }
@@ -276,7 +281,11 @@ impl Replica {
         }
         let append = append.map(|append| self.append(ctx, &append, new));
         let hard = self.log.changed(hard);
-        self.log.submit(ctx, ticket, submission::Write::Persist { hard, truncate_from, append });
+        self.log.submit(
+            &mut ctx.out,
+            ticket,
+            submission::Write::Persist { hard, truncate_from, append },
+        );
     }
 
     fn append(&mut self, ctx: &mut Context, range: &Append, new: &Payload) -> submission::Append {
@@ -332,7 +341,7 @@ impl Replica {
             state_epoch: epoch.0,
             configs: Default::default(),
         };
-        self.log.submit(ctx, ticket, install);
+        self.log.submit(&mut ctx.out, ticket, install);
     }
 
     /// Gives the state machine the whole bundles among these entries; whether there were any.

@@ -141,9 +141,9 @@ impl Expiries {
     }
 
     /// The next command for what is confirmed, and the confirmations that must go with it.
-    pub(super) fn poll(&mut self, ctx: &Context, core: &Core) -> Option<(Bytes, Vec<Entry>)> {
-        self.own.retain(|(since, it)| !it.is_empty() && ctx.now.since(*since) < RETRY_MS);
-        self.confirmations.retain(|it| ctx.now.since(it.since) < 2 * RETRY_MS);
+    pub(super) fn poll(&mut self, now: Millis, core: &Core) -> Option<(Bytes, Vec<Entry>)> {
+        self.own.retain(|(since, it)| !it.is_empty() && now.since(*since) < RETRY_MS);
+        self.confirmations.retain(|it| now.since(it.since) < 2 * RETRY_MS);
         let Timed { expire, .. } = core.timed.filter(|_| !self.own.is_empty())?;
         let members = core.params.members().len();
         self.own.iter_mut().find_map(|(_, own)| {

@@ -73,7 +73,7 @@ impl Admission<'_> {
             Operation::Query { .. }
                 if !is_about_itself
                     && (is_full || self.lag != Level::KeepsUp)
-                    && let Some(leader) = reader(ctx, core, self.histories) =>
+                    && let Some(leader) = reader(&ctx.peers, core, self.histories) =>
             {
                 let floor = intake.floor(&ctx.requests, apply.given);
                 return read_at(ctx, core, leader, &request, floor);
@@ -124,10 +124,10 @@ fn is_cut_off(peers: &PeerNodes, core: &Core) -> bool {
 }
 
 /// The leader, if it can answer reads in this member's place.
-pub(super) fn reader(ctx: &Context, core: &Core, histories: &Histories) -> Option<NodeId> {
+pub(super) fn reader(peers: &PeerNodes, core: &Core, histories: &Histories) -> Option<NodeId> {
     histories
-        .trusted_leader(ctx, core)
-        .filter(|leader| !core.leads() && ctx.peers.links.contains(leader))
+        .trusted_leader(peers, core)
+        .filter(|leader| !core.leads() && peers.links.contains(leader))
 }
 
 /// Relays a read of this process to the leader. Others can go there themselves.
@@ -153,7 +153,7 @@ fn forward(
     origin: Origin,
     request: &Request,
 ) {
-    let leader = histories.trusted_leader(ctx, core);
+    let leader = histories.trusted_leader(&ctx.peers, core);
     let may_be_forwarded = matches!(request.reply, ReplyTo::Peer { .. } | ReplyTo::Legacy { .. })
         && !matches!(origin, Origin::Peer { may_forward: true, .. });
     let Some(to) = leader.filter(|to| !may_be_forwarded && ctx.peers.reaches(core.group, *to))

@@ -5,7 +5,10 @@
 //! the last one.
 
 use super::core::Core;
-use crate::{context::Context, timers::Millis};
+use crate::{
+    context::Context,
+    timers::{Millis, Timers},
+};
 use roadstead_spec::{
     Index, Term,
     raft::{Message, Round},
@@ -62,15 +65,15 @@ impl CommitNotice {
         }
         // Waiting would cost a wake-up. Before its response, a follower would get two heartbeats.
         if self.is_sparse && leader.peers.iter().all(|(_, it)| it.matched == state.log.last()) {
-            self.hurry(ctx, core, state.commit);
+            self.hurry(ctx.now, &mut ctx.notices, core, state.commit);
         }
     }
 
     /// Makes the notice of `index` leave in this turn. A follower that gets the answer to that entry
     /// must show it from then on, even if the leader dies right afterwards.
-    pub(super) fn hurry(&self, ctx: &mut Context, core: &Core, index: Index) {
+    pub(super) fn hurry(&self, now: Millis, notices: &mut Timers, core: &Core, index: Index) {
         if self.is_due && self.told < index {
-            ctx.notices.arm(core.key.local.0, ctx.now);
+            notices.arm(core.key.local.0, now);
         }
     }
 

@@ -1,7 +1,7 @@
 //! The protocol's state of one group, as all parts of its replica read it.
 
 use super::priorities::Offers;
-use crate::context::Context;
+use crate::{context::Context, trace::Keeper};
 use roadstead_applier::GroupKey;
 use roadstead_spec::{
     EntryId, GroupId, Index, NodeId, Term,
@@ -24,13 +24,13 @@ pub(crate) struct Core {
 
 impl Core {
     pub(super) fn new(
-        ctx: &mut Context,
+        records: &mut Keeper,
         group: GroupId,
         key: GroupKey,
         params: Params,
         state: State,
     ) -> Self {
-        ctx.records.record_whole(group, key.incarnation, || whole(&params, &state));
+        records.record_whole(group, key.incarnation, || whole(&params, &state));
         Self { group, key, params, state, offers: Offers::default(), state_kept: 0 }
     }
 
@@ -43,7 +43,7 @@ impl Core {
         raft::step(params, state, event, &mut effects);
         let Some(event) = recorded else { return effects };
         let fact = Fact::Stepped { event, effects, after: Digest::of_state(state) };
-        self.note(ctx, &fact);
+        self.note(&mut ctx.records, &fact);
         match fact {
             Fact::Stepped { effects, .. } => effects,
             _ => Vec::new(),
@@ -82,13 +82,13 @@ impl Core {
     }
 
     /// Records a fact about this group.
-    pub(super) fn note(&self, ctx: &mut Context, fact: &Fact) {
-        ctx.records.record(self.group, self.key.incarnation, fact);
+    pub(super) fn note(&self, records: &mut Keeper, fact: &Fact) {
+        records.record(self.group, self.key.incarnation, fact);
     }
 
     /// Records a fact that only a trace file holds, since it follows from other records.
-    pub(crate) fn note_whole(&self, ctx: &mut Context, fact: impl FnOnce() -> Fact) {
-        ctx.records.record_whole(self.group, self.key.incarnation, fact);
+    pub(crate) fn note_whole(&self, records: &mut Keeper, fact: impl FnOnce() -> Fact) {
+        records.record_whole(self.group, self.key.incarnation, fact);
     }
 }
 

@@ -14,7 +14,11 @@
 //! here can harm safety.
 
 use super::core::Core;
-use crate::{context::Context, leadership::Leadership, timers::Millis};
+use crate::{
+    context::Context,
+    leadership::Leadership,
+    timers::{Millis, Timers},
+};
 use roadstead_spec::{
     Term, priority,
     raft::{Event, Role},
@@ -73,7 +77,7 @@ impl ElectionTimer {
         }
         self.minimum = ctx.now.plus(ctx.shortest_wait());
         self.draw(ctx, core);
-        self.arm(ctx, core);
+        self.arm(&mut ctx.timers, core);
     }
 
     /// After sleep: the timeouts count from `heard`. Their random part is still ahead, however late
@@ -83,11 +87,11 @@ impl ElectionTimer {
         self.reset(ctx, core);
         self.minimum.0 -= passed;
         self.deadline.0 -= passed;
-        self.arm(ctx, core);
+        self.arm(&mut ctx.timers, core);
     }
 
-    pub(super) fn arm(&self, ctx: &mut Context, core: &Core) {
-        ctx.timers.arm(core.key.local.0, self.minimum.min(self.deadline));
+    pub(super) fn arm(&self, timers: &mut Timers, core: &Core) {
+        timers.arm(core.key.local.0, self.minimum.min(self.deadline));
     }
 
     /// Draws the next deadline: one to two election timeouts (Raft paper §5.2), or more with
@@ -111,10 +115,10 @@ impl ElectionTimer {
     }
 
     /// Ends the timeout now if there has never been an election, and so no leader to wait for.
-    pub(super) fn skip_first(&mut self, ctx: &mut Context, core: &Core) {
+    pub(super) fn skip_first(&mut self, now: Millis, timers: &mut Timers, core: &Core) {
         if core.state.hard.term == Term(0) && self.deadline != Millis::NEVER {
-            (self.minimum, self.deadline) = (ctx.now, ctx.now);
-            self.arm(ctx, core);
+            (self.minimum, self.deadline) = (now, now);
+            self.arm(timers, core);
         }
     }
 
@@ -124,7 +128,7 @@ impl ElectionTimer {
         if has_backed_off && self.deadline != Millis::NEVER {
             self.led_in = core.state.hard.term;
             self.draw(ctx, core);
-            self.arm(ctx, core);
+            self.arm(&mut ctx.timers, core);
         }
     }
 

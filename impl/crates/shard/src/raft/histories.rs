@@ -75,21 +75,19 @@ impl Histories {
     }
 
     /// See [`Trust::trusts_leader`].
-    pub(super) fn trusted_leader(&self, ctx: &Context, core: &Core) -> Option<NodeId> {
-        core.state
-            .leader()
-            .filter(|it| self.trust.trusts_leader(&core.state, peer(&ctx.peers, *it)))
+    pub(super) fn trusted_leader(&self, peers: &PeerNodes, core: &Core) -> Option<NodeId> {
+        core.state.leader().filter(|it| self.trust.trusts_leader(&core.state, peer(peers, *it)))
     }
 
     /// See [`Trust::accepts_snapshot`].
     pub(super) fn accepts_snapshot(
         &self,
-        ctx: &Context,
+        peers: &PeerNodes,
         core: &Core,
         from: NodeId,
         term: Term,
     ) -> bool {
-        self.trust.accepts_snapshot(&core.state, peer(&ctx.peers, from), term)
+        self.trust.accepts_snapshot(&core.state, peer(peers, from), term)
     }
 
     /// See [`Trust::verdict`]. The first one about a peer is logged.

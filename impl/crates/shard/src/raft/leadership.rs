@@ -9,7 +9,11 @@
 //! This module decides only *when* the core steps [`Event::Transfer`]; it cannot harm safety.
 
 use super::{Replica, core::Core};
-use crate::{context::Context, leadership::NotPassedOn, outgoing::encoded};
+use crate::{
+    context::Context,
+    leadership::NotPassedOn,
+    outgoing::{Outgoing, encoded},
+};
 use roadstead_spec::{
     NodeId,
     balance::preference,
@@ -34,7 +38,7 @@ impl Replica {
 
     /// See [`crate::Shard::start_first_election`].
     pub(crate) fn start_first_election(&mut self, ctx: &mut Context) {
-        self.election.skip_first(ctx, &self.core);
+        self.election.skip_first(ctx.now, &mut ctx.timers, &self.core);
     }
 
     pub(crate) fn pass_on(&mut self, ctx: &mut Context, to: NodeId) -> Result<(), NotPassedOn> {
@@ -137,9 +141,9 @@ pub(super) fn declines(ctx: &Context, core: &Core) -> bool {
 }
 
 /// Answers a TimeoutNow that this member [`declines`]. To the core the message is lost.
-pub(super) fn decline(ctx: &mut Context, core: &Core, leader: NodeId, header: &ExtendedHeader) {
+pub(super) fn decline(frames: &mut Outgoing, core: &Core, leader: NodeId, header: &ExtendedHeader) {
     let answer = NotTaken { refused: header.message_type, index: header.index };
-    encoded(answer.encode_busy(&core.route(leader), ctx.frames.to(leader, Lane::Control)));
+    encoded(answer.encode_busy(&core.route(leader), frames.to(leader, Lane::Control)));
 }
 
 #[cfg(test)]

@@ -2,7 +2,12 @@
 
 use super::{core::Core, records};
 use crate::{
-    context::Context, member::Length, progress::weight, tail::Tail, transfers::retention::Retained,
+    context::{Context, Quotas},
+    member::Length,
+    progress::weight,
+    space::Space,
+    tail::Tail,
+    transfers::retention::Retained,
 };
 use roadstead_applier::StateEpoch;
 use roadstead_spec::{EntryId, Index, outbox::Ticket, raft::Event};
@@ -36,23 +41,29 @@ impl Log {
         Self { tail, size, epoch, durable_state: base, snapshot: base, retained }
     }
 
-    pub(super) fn append(&mut self, ctx: &mut Context, first: Index, entries: &[Entry]) {
-        self.tail.change(&mut ctx.quotas, |tail| tail.extend(first, entries));
+    pub(super) fn append(
+        &mut self,
+        quotas: &mut Quotas,
+        space: &mut Space,
+        first: Index,
+        entries: &[Entry],
+    ) {
+        self.tail.change(quotas, |tail| tail.extend(first, entries));
         let bytes: u64 = entries.iter().map(|entry| weight(entry) as u64).sum();
         self.size.append(first, bytes);
-        ctx.space.unsynced_log_bytes += bytes;
+        space.unsynced_log_bytes += bytes;
     }
 
-    pub(super) fn truncate(&mut self, ctx: &mut Context, from: Index) {
-        self.tail.change(&mut ctx.quotas, |tail| tail.truncate_from(from));
+    pub(super) fn truncate(&mut self, quotas: &mut Quotas, from: Index) {
+        self.tail.change(quotas, |tail| tail.truncate_from(from));
         self.size.truncate(from);
     }
 
     /// Drops all entries; the next one follows `last`.
-    pub(super) fn clear(&mut self, ctx: &mut Context, last: Index) {
-        self.tail.change(&mut ctx.quotas, |tail| *tail = Tail::behind(last));
+    pub(super) fn clear(&mut self, quotas: &mut Quotas, last: Index) {
+        self.tail.change(quotas, |tail| *tail = Tail::behind(last));
         self.size = LogSize::default();
-        self.retained.release(&mut ctx.quotas);
+        self.retained.release(quotas);
     }
 
     /// Drops cached entries that are applied and that no follower which keeps up needs.
@@ -97,7 +108,7 @@ pub(super) fn submit(ctx: &mut Context, core: &Core, ticket: Ticket, write: Writ
     if ctx.records.is_whole()
         && let Some(fact) = records::issued(ticket, &write)
     {
-        core.note(ctx, &fact);
+        core.note(&mut ctx.records, &fact);
     }
     let (local, incarnation) = (core.key.local, core.key.incarnation);
     ctx.out.submissions.push(Submission { local, incarnation, ticket: ticket.0, write });

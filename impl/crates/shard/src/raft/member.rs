@@ -5,7 +5,7 @@ use super::{Replica, admission::reader, proposals::abandon, space, step::Payload
 use crate::{
     activity::Activity,
     condition::{Condition, Trouble},
-    context::Context,
+    context::{Context, Requests},
     forwards::Forwarded,
     halt::Halt,
     intake::{EXPIRED, Intake, STOPPED, machine_request},
@@ -32,7 +32,7 @@ const QUEUE_ITEMS_KEPT: usize = 16;
 
 impl Member for Replica {
     fn request(&mut self, ctx: &mut Context, origin: Origin, mut request: Request) {
-        self.update_crashed(ctx);
+        self.update_crashed(&mut ctx.requests);
         ctx.requests.crashed.strengthen(self.core.key.local, origin, &mut request);
         self.admission().request(ctx, origin, request);
     }
@@ -59,7 +59,7 @@ impl Member for Replica {
     }
 
     fn admit_large(&mut self, ctx: &mut Context) {
-        self.intake.admit_large(ctx);
+        self.intake.admit_large(ctx.now, &mut ctx.quotas);
         self.flush_arrived(ctx);
     }
 
@@ -74,7 +74,7 @@ impl Member for Replica {
     }
 
     fn durable(&mut self, ctx: &mut Context, ticket: Ticket) {
-        self.core.note(ctx, &Fact::Durable { through: ticket });
+        self.core.note(&mut ctx.records, &Fact::Durable { through: ticket });
         let mut actions = std::mem::take(&mut ctx.actions);
         self.outbox.durable(ticket, &mut actions);
         self.waits_for_disk = (self.outbox.pending() > 0).then_some(ctx.now);
@@ -85,11 +85,11 @@ impl Member for Replica {
         let Self { core, sending, receiving, .. } = self;
         match outcome {
             Outcome::Applied { through, answers, content } => {
-                core.note_whole(ctx, || Fact::Applied { content });
+                core.note_whole(&mut ctx.records, || Fact::Applied { content });
                 self.applied(ctx, through, answers);
             }
             Outcome::Installed { applied, .. } => {
-                core.note(ctx, &Fact::Installed { at: applied });
+                core.note(&mut ctx.records, &Fact::Installed { at: applied });
                 self.applied(ctx, applied, Vec::new());
             }
             // A follower drops its state machine's commands: the leader's makes them, too.
@@ -124,7 +124,7 @@ impl Member for Replica {
                 let received = receiving.staged(ctx, core, transfer, at, epoch);
                 self.step(ctx, received);
                 // If the core has not installed it in that step, it is not needed any more.
-                self.receiving.discard(ctx, &self.core, transfer);
+                self.receiving.discard(&mut ctx.out, &self.core, transfer);
             }
             Outcome::StageRefused { transfer, .. } => receiving.refused(ctx, core, transfer),
             // The shard and the slot handle these.
@@ -171,7 +171,7 @@ impl Member for Replica {
             self.pump_apply(ctx);
         }
         self.measure_lag(ctx);
-        self.update_crashed(ctx);
+        self.update_crashed(&mut ctx.requests);
         self.follow_priorities(ctx);
         self.bridge_partition(ctx);
 
@@ -214,7 +214,7 @@ impl Member for Replica {
         if self.election.expires(ctx, &self.core, self.membership.is_removed()) {
             self.election_timeout(ctx);
         }
-        self.election.arm(ctx, &self.core);
+        self.election.arm(&mut ctx.timers, &self.core);
         for learner in self.copies.peers() {
             self.sender().pump(ctx, learner);
         }
@@ -366,7 +366,7 @@ impl Member for Replica {
 
     fn release(&mut self, ctx: &mut Context) {
         ctx.leadership.campaigns.end(self.core.key.local.0);
-        self.log.clear(ctx, self.core.state.log.last());
+        self.log.clear(&mut ctx.quotas, self.core.state.log.last());
         self.apply.release(&mut ctx.quotas);
     }
 
@@ -409,9 +409,9 @@ impl Replica {
         self.step(ctx, self.commit_notice.is_due().then_some(Event::HeartbeatTimeout));
     }
 
-    fn update_crashed(&self, ctx: &mut Context) {
+    fn update_crashed(&self, requests: &mut Requests) {
         let (core, state) = (&self.core, &self.core.state);
-        ctx.requests.crashed.update(core.key.local, self.apply.given, || {
+        requests.crashed.update(core.key.local, self.apply.given, || {
             let commit = core.id_at(state.commit);
             crash::raft_floor(state.hard.term, commit, core.leads(), self.leader_commit)
         });
@@ -448,7 +448,7 @@ impl Replica {
             self.lag.allow_for_copy();
         }
         let lags = self.lag.level() != Level::KeepsUp;
-        let leader = lags.then(|| reader(ctx, core, &self.histories)).flatten();
+        let leader = lags.then(|| reader(&ctx.peers, core, &self.histories)).flatten();
         let before = std::mem::replace(&mut self.reader, leader);
         if let Some(old) = before.filter(|old| core.state.leader() != Some(*old)) {
             let went_there = |it: &Forwarded| it.is_query && (it.group, it.to) == (core.group, old);
@@ -468,7 +468,7 @@ impl Replica {
             self.cadence.on_write(ctx, self.core.key.local);
         }
         if let Some(index) = self.proposals.answer(ctx, &self.core, &mut self.intake, answers) {
-            self.commit_notice.hurry(ctx, &self.core, index);
+            self.commit_notice.hurry(ctx.now, &mut ctx.notices, &self.core, index);
         }
         self.step(ctx, Event::Applied { through: through.index });
         self.log.evict(ctx, &self.core, self.apply.applied.index);
@@ -485,6 +485,6 @@ impl Replica {
                 self.membership.ask_if_removed(ctx, &self.core);
             }
         }
-        self.election.arm(ctx, &self.core);
+        self.election.arm(&mut ctx.timers, &self.core);
     }
 }

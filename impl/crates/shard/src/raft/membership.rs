@@ -148,9 +148,9 @@ impl Membership {
 
     /// Whether this member exchanges messages with a peer. A removed member has no more to lose
     /// than a node that is invited, so it hears whichever leader adds it again.
-    pub(super) fn talks_to(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
-        is_compatible(ctx, core, peer)
-            && (self.trusts(ctx, core, peer) || self.is_removed() || self.has_left)
+    pub(super) fn talks_to(&self, peers: &PeerNodes, core: &Core, peer: NodeId) -> bool {
+        is_compatible(peers, core, peer)
+            && (self.trusts(peers, core, peer) || self.is_removed() || self.has_left)
     }
 
     /// The same for one message of the core, in either direction.
@@ -161,12 +161,12 @@ impl Membership {
         peer: NodeId,
         message: &Message,
     ) -> bool {
-        self.talks_to(ctx, core, peer)
-            || (!invitation::needs_trust(message) && is_compatible(ctx, core, peer))
+        self.talks_to(&ctx.peers, core, peer)
+            || (!invitation::needs_trust(message) && is_compatible(&ctx.peers, core, peer))
     }
 
-    fn trusts(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
-        self.referral.trusts(&core.params, &core.state, sender(&ctx.peers, peer))
+    fn trusts(&self, peers: &PeerNodes, core: &Core, peer: NodeId) -> bool {
+        self.referral.trusts(&core.params, &core.state, sender(peers, peer))
     }
 
     /// Such nodes that this member needs to reach. Its log may not name all of them yet.
@@ -180,8 +180,14 @@ impl Membership {
     }
 
     /// `from` says whom it follows.
-    pub(super) fn on_leader(&mut self, ctx: &Context, core: &Core, from: NodeId, leader: NodeId) {
-        self.referral.receive(&core.params, &core.state, sender(&ctx.peers, from), leader);
+    pub(super) fn on_leader(
+        &mut self,
+        peers: &PeerNodes,
+        core: &Core,
+        from: NodeId,
+        leader: NodeId,
+    ) {
+        self.referral.receive(&core.params, &core.state, sender(peers, from), leader);
     }
 
     /// Asks for a change: a leader returns the event that begins it, a follower sends it there.
@@ -283,7 +289,7 @@ impl Membership {
         }
         self.mark_present(from);
         match message {
-            Message::AppendEntries { .. } if self.trusts(ctx, core, from) => {
+            Message::AppendEntries { .. } if self.trusts(&ctx.peers, core, from) => {
                 self.removed.take_if(|it| invitation::is_added_again(it.at, message));
                 // If the message is only late, the next timeout sets this again.
                 self.has_left = false;
@@ -394,8 +400,8 @@ pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId, ou
 }
 
 /// Whether a peer's header can carry the group's log.
-fn is_compatible(ctx: &Context, core: &Core, peer: NodeId) -> bool {
-    core.has_founders() || !ctx.peers.legacy.speaks_legacy(peer)
+fn is_compatible(peers: &PeerNodes, core: &Core, peer: NodeId) -> bool {
+    core.has_founders() || !peers.legacy.speaks_legacy(peer)
 }
 
 /// [`invitation::removal`] or [`invitation::absence`].

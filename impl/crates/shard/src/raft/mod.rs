@@ -39,11 +39,12 @@ mod tests;
 
 use self::core::Core;
 use crate::{
-    context::Context,
+    context::{Context, PeerNodes},
     halt::{Halt, NotStarted},
     intake::Intake,
     lag::Lag,
     member::{Member, Opening},
+    options::ShardOptions,
     progress::Progress,
     timers::Millis,
 };
@@ -114,7 +115,7 @@ impl Replica {
     ) -> Result<Self, NotStarted> {
         let Opening { recovered, size, epoch, classifier, estimator } = opening;
         let Recovered { hard, base, runs, last, configs, history, .. } = recovered;
-        let params = params(ctx, &record.members)?;
+        let params = params(&ctx.options, &record.members)?;
         let log = LogShape::from_runs(base, runs, last)?;
         let state =
             raft::recover(ctx.options.node, hard, log.with_configs(configs), applied.index)?;
@@ -144,7 +145,7 @@ impl Replica {
             reader: None,
             waits_for_disk: None,
             broken: None,
-            core: Core::new(ctx, record.group, key, params, state),
+            core: Core::new(&mut ctx.records, record.group, key, params, state),
         };
         replica.election.reset(ctx, &replica.core);
         if matches!(replica.core.state.role, raft::Role::Recovering(_)) {
@@ -160,13 +161,12 @@ impl Replica {
     /// See [`crate::Reporter::alone`].
     pub(crate) fn alone(
         &self,
-        ctx: &Context,
+        peers: &PeerNodes,
         record: &GroupRecord,
         command: Option<bytes::Bytes>,
     ) -> Result<(Write, OpenedGroup), NotChanged> {
         let core = &self.core;
-        let has_quorum =
-            core.config().is_quorum(|id| self.membership.runs_at(&ctx.peers, core, id));
+        let has_quorum = core.config().is_quorum(|id| self.membership.runs_at(peers, core, id));
         if has_quorum && self.histories.disputed_by(core).is_none() {
             return Err(NotChanged::HasQuorum);
         }
@@ -220,8 +220,8 @@ impl Replica {
     }
 }
 
-fn params(ctx: &Context, members: &[NodeId]) -> Result<Params, NotStarted> {
-    let limits = &ctx.options.limits;
+fn params(options: &ShardOptions, members: &[NodeId]) -> Result<Params, NotStarted> {
+    let limits = &options.limits;
     let limits = raft::Limits {
         inflight_messages_max: limits.inflight_messages.try_into().unwrap_or(u16::MAX),
         inflight_entries_max: limits.inflight_entries.try_into().unwrap_or(u32::MAX),

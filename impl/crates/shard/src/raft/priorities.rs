@@ -135,10 +135,16 @@ impl Replica {
                 || self.outranked_by(ctx).is_some())
     }
 
-    pub(super) fn on_offer(&mut self, ctx: &mut Context, from: NodeId, offer: Offer) {
+    pub(super) fn on_offer(
+        &mut self,
+        now: Millis,
+        leadership: &mut Leadership,
+        from: NodeId,
+        offer: Offer,
+    ) {
         if self.core.leads() && self.core.config().part(from).is_some() {
-            ctx.leadership.priorities.are_used = true;
-            self.core.offers.0.insert(from, (ctx.now, offer));
+            leadership.priorities.are_used = true;
+            self.core.offers.0.insert(from, (now, offer));
         }
     }
 

@@ -1,7 +1,9 @@
 //! When a Raft member may [sleep](crate::quiet), and how its timers go on afterwards.
 
 use super::Replica;
-use crate::{activity::Activity, context::Context, lag::Level, member::Member, timers::Millis};
+use crate::{
+    activity::Activity, context::Context, lag::Level, member::Member, space::Space, timers::Millis,
+};
 use roadstead_spec::{
     NodeId, priority,
     quiet::Rest,
@@ -18,7 +20,7 @@ pub(super) fn unacknowledged(replica: &Replica) -> Vec<NodeId> {
 /// See [`Member::rest`].
 pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
     let state = &replica.core.state;
-    let may_sleep = is_idle(replica, ctx)
+    let may_sleep = is_idle(replica, &ctx.space)
         && !replica.wants_checkpoint(ctx)
         && !replica.has_priority_work(ctx)
         && replica.better_connected(ctx).is_none();
@@ -30,7 +32,7 @@ pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
 pub(super) fn activity(replica: &Replica, ctx: &Context) -> Activity {
     let (core, priorities) = (&replica.core, &ctx.leadership.priorities);
     match &core.state.role {
-        _ if !is_idle(replica, ctx) => Activity::Busy,
+        _ if !is_idle(replica, &ctx.space) => Activity::Busy,
         Role::Leader(leader)
             if leader.peers.iter().all(|(_, it)| it.matched == core.state.commit) =>
         {
@@ -45,7 +47,7 @@ pub(super) fn activity(replica: &Replica, ctx: &Context) -> Activity {
 }
 
 /// Whether it has a leader, has applied its log, and waits for nothing.
-fn is_idle(replica: &Replica, ctx: &Context) -> bool {
+fn is_idle(replica: &Replica, space: &Space) -> bool {
     let Replica { core, apply, .. } = replica;
     let (state, last) = (&core.state, core.state.log.last());
     let is_settled = match &state.role {
@@ -64,7 +66,7 @@ fn is_idle(replica: &Replica, ctx: &Context) -> bool {
         && !replica.receiving.is_active()
         && replica.lag.level() == Level::KeepsUp
         // A disk that runs full is reported in answer to heartbeats.
-        && !ctx.space.is_short()
+        && !space.is_short()
 }
 
 /// See [`Member::wake`].

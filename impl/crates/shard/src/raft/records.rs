@@ -63,5 +63,5 @@ pub(super) fn sent(
     let translated = ctx.peers.legacy.carries(core.group, to);
     let fact =
         || Fact::Sent { to, message: message.clone(), after, content: content(), translated };
-    core.note_whole(ctx, fact);
+    core.note_whole(&mut ctx.records, fact);
 }

@@ -19,10 +19,12 @@ use crate::{
     context::Context,
     inflights::Inflights,
     io::{LogRead, ReadFor},
+    options::ShardOptions,
     outgoing::encoded,
     tail::Tail,
     timers::Millis,
-    transfers::Id,
+    trace::Keeper,
+    transfers::{Id, Transfers},
 };
 use roadstead_spec::{
     Index, NodeId, Term,
@@ -53,10 +55,10 @@ struct Waiting {
 }
 
 impl Waiting {
-    fn note_dropped(&self, ctx: &mut Context, core: &Core, to: NodeId) {
+    fn note_dropped(&self, records: &mut Keeper, core: &Core, to: NodeId) {
         let Self { term, commit, round, after, .. } = *self;
         let message = Message::AppendEntries { term, slice: self.slice.clone(), commit, round };
-        core.note(ctx, &Fact::Dropped { to, message, after });
+        core.note(records, &Fact::Dropped { to, message, after });
     }
 
     fn first(&self) -> Index {
@@ -118,25 +120,25 @@ impl Appends {
     }
 
     /// Charges the window of transfers with what is in flight, and with a frame for a running read.
-    fn charge(&mut self, ctx: &mut Context, id: Id) {
-        let reserved = if self.reading.is_some() { ctx.options.limits.max_frame_bytes } else { 0 };
-        let bytes = if ctx.transfers.sends_log(id) { self.inflights.bytes() + reserved } else { 0 };
+    fn charge(&mut self, options: &ShardOptions, transfers: &mut Transfers, id: Id) {
+        let reserved = if self.reading.is_some() { options.limits.max_frame_bytes } else { 0 };
+        let bytes = if transfers.sends_log(id) { self.inflights.bytes() + reserved } else { 0 };
         let before = std::mem::replace(&mut self.charged, bytes);
         if bytes > before {
-            ctx.transfers.sent(id, bytes - before);
+            transfers.sent(id, bytes - before);
         } else if bytes < before {
-            ctx.transfers.release(id, before - bytes);
+            transfers.release(id, before - bytes);
         }
     }
 
-    fn acknowledge(&mut self, ctx: &mut Context, id: Id, matched: Index) {
+    fn acknowledge(&mut self, now: Millis, transfers: &mut Transfers, id: Id, matched: Index) {
         let before = self.inflights.bytes();
         self.inflights.acknowledged(matched);
         self.refusals.acknowledged(matched);
         let bytes = before - self.inflights.bytes();
         if bytes > 0 {
-            (self.active, self.charged) = (ctx.now, self.charged.saturating_sub(bytes));
-            ctx.transfers.acknowledged(ctx.now, id, bytes);
+            (self.active, self.charged) = (now, self.charged.saturating_sub(bytes));
+            transfers.acknowledged(now, id, bytes);
         }
     }
 }
@@ -196,8 +198,10 @@ impl Replication {
     pub(super) fn forget(&mut self, ctx: &mut Context, core: &Core, to: NodeId) {
         let appends = self.to(to);
         (appends.inflights, appends.refusals) = Default::default();
-        appends.charge(ctx, id(core, to));
-        std::mem::take(&mut appends.waiting).iter().for_each(|it| it.note_dropped(ctx, core, to));
+        appends.charge(&ctx.options, &mut ctx.transfers, id(core, to));
+        std::mem::take(&mut appends.waiting)
+            .iter()
+            .for_each(|it| it.note_dropped(&mut ctx.records, core, to));
     }
 }
 
@@ -219,7 +223,7 @@ impl Sender<'_> {
         };
         if is_dropped || !ctx.peers.reaches(self.core.group, to) {
             // Heartbeats probe, and the core sends the entries again once the peer takes them.
-            return self.core.note(ctx, &Fact::Dropped { to, message, after });
+            return self.core.note(&mut ctx.records, &Fact::Dropped { to, message, after });
         }
         match message {
             Message::AppendEntries { term, slice, commit, round } if !slice.is_empty() => {
@@ -228,7 +232,7 @@ impl Sender<'_> {
             }
             message => {
                 let Some(lane) = self.lane_of(ctx, to, &message) else {
-                    return self.core.note(ctx, &Fact::Dropped { to, message, after });
+                    return self.core.note(&mut ctx.records, &Fact::Dropped { to, message, after });
                 };
                 ctx.reports.counters.messages_sent += 1;
                 records::sent(ctx, self.core, to, &message, after, Content::none);
@@ -294,7 +298,7 @@ impl Sender<'_> {
                 appends.waiting.push_back(append);
             }
         }
-        dropped.iter().for_each(|append| append.note_dropped(ctx, self.core, to));
+        dropped.iter().for_each(|append| append.note_dropped(&mut ctx.records, self.core, to));
         self.pump(ctx, to);
     }
 
@@ -304,17 +308,17 @@ impl Sender<'_> {
         let appends = self.replication.to(to);
         if let Some(progress) = self.core.state.as_leader().and_then(|leader| leader.peers.get(to))
         {
-            appends.acknowledge(ctx, id(self.core, to), progress.matched);
+            appends.acknowledge(ctx.now, &mut ctx.transfers, id(self.core, to), progress.matched);
         }
         if appends.waiting.is_empty() {
-            return appends.charge(ctx, id(self.core, to));
+            return appends.charge(&ctx.options, &mut ctx.transfers, id(self.core, to));
         }
         let window = ctx.options.limits.group_share_of_peer_queue();
         let mut appends = std::mem::take(appends);
         while self.may_send(ctx, to, &mut appends, window)
             && self.send_next(ctx, to, &mut appends, window)
         {}
-        appends.charge(ctx, id(self.core, to));
+        appends.charge(&ctx.options, &mut ctx.transfers, id(self.core, to));
         *self.replication.to(to) = appends;
     }
 
@@ -334,7 +338,7 @@ impl Sender<'_> {
         let (id, margin) = (id(self.core, to), margin(ctx, self.core, to));
         let entries = self.core.state.commit.0.saturating_sub(append.slice.prev.index.0);
         ctx.transfers.follow_log(ctx.now, id, margin, entries);
-        appends.charge(ctx, id);
+        appends.charge(&ctx.options, &mut ctx.transfers, id);
         ctx.may_transfer(id)
     }
 
@@ -423,7 +427,7 @@ impl Sender<'_> {
                 .zip(entries)
                 .all(|(index, entry)| now.slice.term_of(Index(index)) == Some(entry.term));
             if entries.is_empty() || !terms_match || !ctx.peers.reaches(self.core.group, to) {
-                now.note_dropped(ctx, self.core, to);
+                now.note_dropped(&mut ctx.records, self.core, to);
             } else {
                 let lane = appends.send(ctx, self.core, to, &now, bytes);
                 self.send_append(ctx, (to, lane), now, entries.iter());

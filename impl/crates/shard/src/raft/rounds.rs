@@ -2,10 +2,10 @@
 
 use super::{core::Core, histories::Histories, membership::Membership};
 use crate::{
-    context::Context,
+    context::{Context, PeerNodes},
     corruption::{outvoted, pause},
     halt::Halt,
-    outgoing::encoded,
+    outgoing::{Outgoing, encoded},
     progress::Progress,
     timers::Millis,
 };
@@ -81,7 +81,7 @@ impl Rounds {
         if self.compared != Some(own.epoch) && own.apply.applied.index > Index(0) {
             match own.core.state.leader() {
                 Some(_) if own.core.leads() => self.is_wanted = true,
-                Some(leader) => send(own, ctx, leader, &Comparison::Want),
+                Some(leader) => send(own, &ctx.peers, &mut ctx.frames, leader, &Comparison::Want),
                 None => {}
             }
         }
@@ -90,12 +90,12 @@ impl Rounds {
     /// Whether this member should begin a round. A state that has not changed is not read again.
     pub(crate) fn is_due(&self, own: &Participant<'_>, ctx: &Context) -> bool {
         let goes_on = !self.from.is_empty() && !self.is_stuck;
-        let is_time = ctx.now.since(self.ended) >= pause(ctx, 0)
+        let is_time = ctx.now.since(self.ended) >= pause(&ctx.options, 0)
             && self.equal_at != Some(own.core.state.log.last());
         own.core.leads()
             && self.round.is_none()
             && (goes_on || is_time || self.is_wanted)
-            && able(own, ctx).count() > 1
+            && able(own, &ctx.peers).count() > 1
     }
 
     /// The leader asks all who can answer.
@@ -107,10 +107,13 @@ impl Rounds {
             round: ctx.random(0..=u64::MAX),
             at: own.core.state.log.last(),
             from: self.from.clone(),
-            members: able(own, ctx).collect(),
+            members: able(own, &ctx.peers).collect(),
         };
         let ask = Comparison::Ask(request.clone());
-        request.members.iter().for_each(|member| send(own, ctx, *member, &ask));
+        request
+            .members
+            .iter()
+            .for_each(|member| send(own, &ctx.peers, &mut ctx.frames, *member, &ask));
         self.take_part(own, ctx, request);
     }
 
@@ -123,7 +126,7 @@ impl Rounds {
     ) {
         match message {
             Comparison::Ask(request)
-                if own.histories.trusted_leader(ctx, own.core) == Some(from) =>
+                if own.histories.trusted_leader(&ctx.peers, own.core) == Some(from) =>
             {
                 self.end(own, ctx);
                 self.take_part(own, ctx, request);
@@ -138,7 +141,7 @@ impl Rounds {
     fn take_part(&mut self, own: &mut Participant<'_>, ctx: &mut Context, request: DigestRequest) {
         // Whoever still waits says so again.
         self.is_wanted &= !request.from.is_empty() && !self.is_stuck;
-        own.apply.digest(ctx, own.core.key, request.clone());
+        own.apply.digest(&mut ctx.out, own.core.key, request.clone());
         let deadline = ctx.now.plus(ROUND_MAX * ctx.election_ms());
         self.round = Some(Round { request, epoch: own.epoch, deadline, next: None });
     }
@@ -157,7 +160,11 @@ impl Rounds {
         let hash = digest.as_ref().map(|digest| digest.hash);
         round.next = digest.map(|digest| digest.next);
         let tell = Comparison::Tell { round: number, digest: hash };
-        round.request.members.iter().for_each(|member| send(own, ctx, *member, &tell));
+        round
+            .request
+            .members
+            .iter()
+            .for_each(|member| send(own, &ctx.peers, &mut ctx.frames, *member, &tell));
         self.count(own, ctx, own.core.state.id, (number, hash));
     }
 
@@ -231,18 +238,24 @@ impl Finding {
 }
 
 /// The members that a leader can ask, itself included.
-fn able(own: &Participant<'_>, ctx: &Context) -> impl Iterator<Item = NodeId> {
+fn able(own: &Participant<'_>, peers: &PeerNodes) -> impl Iterator<Item = NodeId> {
     let is_able = |id: &NodeId| {
         *id == own.core.state.id
-            || (ctx.peers.links.contains(id) && own.membership.runs_at(&ctx.peers, own.core, *id))
+            || (peers.links.contains(id) && own.membership.runs_at(peers, own.core, *id))
     };
     own.core.config().members().filter(is_able)
 }
 
-fn send(own: &Participant<'_>, ctx: &mut Context, to: NodeId, message: &Comparison) {
-    if ctx.peers.links.contains(&to) {
+fn send(
+    own: &Participant<'_>,
+    peers: &PeerNodes,
+    frames: &mut Outgoing,
+    to: NodeId,
+    message: &Comparison,
+) {
+    if peers.links.contains(&to) {
         let route = own.core.route(to);
-        encoded(message.encode(&route, ctx.frames.to(to, Lane::Control)));
+        encoded(message.encode(&route, frames.to(to, Lane::Control)));
     }
 }
 

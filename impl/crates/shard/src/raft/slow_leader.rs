@@ -50,7 +50,7 @@ impl SlowLeader {
             *if self.oldest.is_none() { &mut self.oldest } else { &mut self.newest } = Some(sample);
         }
         while let Some(durable) = self.oldest.take_if(|it| it.index <= leader.durable) {
-            self.slowness.record(ctx, durable.times(ctx.now));
+            self.slowness.record(&ctx.options, durable.times(ctx.now));
             self.oldest = self.newest.take();
         }
         for sample in self.oldest.iter_mut().chain(&mut self.newest) {

@@ -2,7 +2,9 @@
 //! that it expects next.
 
 use super::{core::Core, legacy};
-use crate::{context::Context, outgoing::encoded, timers::Millis, transfers::STALLED_TIMEOUTS};
+use crate::{
+    context::Context, io::Outputs, outgoing::encoded, timers::Millis, transfers::STALLED_TIMEOUTS,
+};
 use bytes::Bytes;
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
 use roadstead_spec::{
@@ -63,7 +65,7 @@ impl SnapshotReceiver {
         let staged = self.0.as_ref().and_then(|incoming| incoming.staged);
         if ctx.space.is_short() && staged.is_none() {
             // A whole state may be large. Dropping the chunks so far frees space.
-            self.abort(ctx, core);
+            self.abort(&mut ctx.out, core);
             self.answer(ctx, core, transfer, 0, SnapshotResult::Busy);
             return None;
         }
@@ -74,7 +76,7 @@ impl SnapshotReceiver {
             Some(it) if (term, transfer.number) < (it.term, it.transfer.number) => return None,
             _ => {
                 // The applier may have all of another one by now, and would refuse this one.
-                self.abort(ctx, core);
+                self.abort(&mut ctx.out, core);
                 let staging = ctx.staging_id(from);
                 ctx.out.job(core.key, Work::StageBegin { transfer: staging, at });
                 staging
@@ -124,9 +126,9 @@ impl SnapshotReceiver {
     }
 
     /// Deletes what is staged under this name.
-    pub(super) fn discard(&mut self, ctx: &mut Context, core: &Core, staging: TransferId) {
+    pub(super) fn discard(&mut self, out: &mut Outputs, core: &Core, staging: TransferId) {
         if self.find(staging).is_some() {
-            self.abort(ctx, core);
+            self.abort(out, core);
         }
     }
 
@@ -136,13 +138,13 @@ impl SnapshotReceiver {
         let is_obsolete = it.term < core.state.hard.term || it.at.index <= core.state.commit;
         let timeouts = if is_obsolete { OBSOLETE_TIMEOUTS } else { STALLED_TIMEOUTS };
         if ctx.now.since(it.progress_at) > timeouts * ctx.election_ms() {
-            self.abort(ctx, core);
+            self.abort(&mut ctx.out, core);
         }
     }
 
-    fn abort(&mut self, ctx: &mut Context, core: &Core) {
+    fn abort(&mut self, out: &mut Outputs, core: &Core) {
         if let Some(Incoming { staging, .. }) = self.0.take() {
-            ctx.out.job(core.key, Work::StageAbort { transfer: staging });
+            out.job(core.key, Work::StageAbort { transfer: staging });
         }
     }
 

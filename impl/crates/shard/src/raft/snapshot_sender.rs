@@ -7,7 +7,13 @@ use super::{
     legacy,
     membership::Membership,
 };
-use crate::{context::Context, outgoing::encoded, timers::Millis, transfers::stream::Stream};
+use crate::{
+    context::Context,
+    io::Outputs,
+    outgoing::encoded,
+    timers::Millis,
+    transfers::{Transfers, stream::Stream},
+};
 use roadstead_applier::{Chunk, TransferId, Work};
 use roadstead_spec::{
     EntryId, Index, NodeId,
@@ -101,7 +107,7 @@ impl SnapshotSender {
     /// The applier has read a chunk.
     pub(super) fn on_chunk(&mut self, ctx: &mut Context, transfer: TransferId, chunk: Chunk) {
         if let Some(Outgoing { stream: Some(stream), completed: None, .. }) = self.find(transfer) {
-            stream.push(ctx, chunk);
+            stream.push(&mut ctx.out, chunk);
         }
     }
 
@@ -124,15 +130,19 @@ impl SnapshotSender {
         let (stream, at) = (outgoing.stream.as_mut()?, outgoing.view.as_ref()?.0);
         let is_first = !std::mem::replace(&mut outgoing.has_response, true);
         let goes_on = match answer.result {
-            SnapshotResult::Continue if stream.acknowledge(ctx, answer.next) => true,
+            SnapshotResult::Continue
+                if stream.acknowledge(ctx.now, &mut ctx.transfers, answer.next) =>
+            {
+                true
+            }
             // With one chunk in flight and one response to each, there is no doubt.
             SnapshotResult::Continue if ctx.peers.legacy.speaks_legacy(from) => {
-                stream.resume_at(ctx, answer.next)
+                stream.resume_at(&mut ctx.transfers, answer.next)
             }
             SnapshotResult::Continue => is_first || stream.on_refusal(ctx, answer.next),
             SnapshotResult::Complete | SnapshotResult::NotNeeded => {
-                stream.acknowledge(ctx, u64::MAX);
-                stream.close(ctx);
+                stream.acknowledge(ctx.now, &mut ctx.transfers, u64::MAX);
+                stream.close(&mut ctx.out);
                 outgoing.completed = Some(ctx.now);
                 let margin = margin(ctx, core, from);
                 ctx.transfers.follow_log(ctx.now, id(core, from), margin, 0);
@@ -169,14 +179,16 @@ impl SnapshotSender {
                 ctx.out.job(core.key, Work::SnapshotOpen { transfer, to, chunk_bytes });
                 outgoing.stream = Some(Stream::new(ctx.now, core.key, to, transfer));
             }
-            if membership.talks_to(ctx, core, to) && ctx.peers.reaches(core.group, to) {
+            if membership.talks_to(&ctx.peers, core, to) && ctx.peers.reaches(core.group, to) {
                 outgoing.pump(ctx, core, copies);
             }
         }
     }
 
     pub(super) fn fail(&mut self, ctx: &mut Context, core: &Core, to: NodeId) -> Event {
-        self.0.extract_if(.., |it| it.to == to).for_each(|it| it.end(ctx, core));
+        self.0
+            .extract_if(.., |it| it.to == to)
+            .for_each(|it| it.end(&mut ctx.out, &mut ctx.transfers, core));
         Event::SnapshotFailed { to }
     }
 
@@ -190,16 +202,18 @@ impl SnapshotSender {
             let progress = core.state.as_leader().and_then(|leader| leader.peers.get(it.to));
             !progress.is_some_and(|progress| matches!(progress.flow, Flow::Snapshot { .. }))
         };
-        self.0.extract_if(.., is_unwanted).for_each(|it| it.end(ctx, core));
+        self.0
+            .extract_if(.., is_unwanted)
+            .for_each(|it| it.end(&mut ctx.out, &mut ctx.transfers, core));
     }
 }
 
 impl Outgoing {
     /// After a complete snapshot, the transfer goes on with the log.
-    fn end(mut self, ctx: &mut Context, core: &Core) {
-        self.stream.iter_mut().for_each(|stream| stream.close(ctx));
+    fn end(mut self, out: &mut Outputs, transfers: &mut Transfers, core: &Core) {
+        self.stream.iter_mut().for_each(|stream| stream.close(out));
         if self.completed.is_none() {
-            ctx.transfers.end(id(core, self.to));
+            transfers.end(id(core, self.to));
         }
     }
 
@@ -224,7 +238,7 @@ impl Outgoing {
         };
         match stream.probe(ctx) {
             // NuRaft would store a probe.
-            Some(_) if is_legacy => stream.rewind(ctx),
+            Some(_) if is_legacy => stream.rewind(&mut ctx.transfers),
             Some(probe) => send(ctx, &probe),
             None => {}
         }

@@ -2,7 +2,9 @@
 //! dropped, as a network may, and only elections are put off, so nothing here can harm safety.
 
 use super::core::Core;
-use crate::{classifier::Classifier, context::Context, outgoing::encoded, tail::Tail};
+use crate::{
+    classifier::Classifier, context::Context, outgoing::encoded, space::Space, tail::Tail,
+};
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     NodeId,
@@ -51,8 +53,8 @@ fn lacks_quorum(ctx: &Context, core: &Core) -> Option<Rejection> {
 
 /// Whether a follower drops a message because it brings commands and the disk is full. A new
 /// leader's no-op is accepted: it is small, and reads wait for it.
-pub(crate) fn drops(ctx: &Context, message: &Message, spans: &[PayloadSpan]) -> bool {
-    ctx.space.room() == Room::Full
+pub(crate) fn drops(space: &Space, message: &Message, spans: &[PayloadSpan]) -> bool {
+    space.room() == Room::Full
         && matches!(message, Message::AppendEntries { .. })
         && spans.iter().any(|span| span.kind.is_command())
 }

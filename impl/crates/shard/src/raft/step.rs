@@ -181,13 +181,19 @@ impl Replica {
         if legacy::answer(&mut ctx.peers, core, self.receiving.is_active(), to, &message) {
             ctx.reports.counters.messages_sent += 1;
             let (content, translated) = (Content::none(), true);
-            core.note_whole(ctx, || Fact::Sent { to, message, after, content, translated });
+            core.note_whole(&mut ctx.records, || Fact::Sent {
+                to,
+                message,
+                after,
+                content,
+                translated,
+            });
         } else if self.last_response.is_repeated(ctx, core, &message) {
-            core.note_whole(ctx, || Fact::Dropped { to, message, after });
+            core.note_whole(&mut ctx.records, || Fact::Dropped { to, message, after });
         } else if self.membership.passes(ctx, core, to, &message) {
             self.sender().send(ctx, to, message, after);
         } else {
-            core.note(ctx, &Fact::Dropped { to, message, after });
+            core.note(&mut ctx.records, &Fact::Dropped { to, message, after });
         }
     }
 
@@ -201,7 +207,7 @@ impl Replica {
         let write = match write {
             Write::Persist { hard, truncate_from, append } => {
                 if let Some(from) = truncate_from {
-                    self.log.truncate(ctx, from);
+                    self.log.truncate(&mut ctx.quotas, from);
                     self.histories.trust.own.truncate_from(from);
                     let why = "a new leader overwrote the entry in this node's log; the write may still \
                          be committed from another member's log";
@@ -222,7 +228,7 @@ impl Replica {
                     self.log.size.compact(at.index, self.core.state.log.last());
                     self.proposals.take_through(at.index)
                 } else {
-                    self.log.clear(ctx, at.index);
+                    self.log.clear(&mut ctx.quotas, at.index);
                     self.proposals.take_all()
                 };
                 let why = "a snapshot replaced this node's log while the write was pending; the write \
@@ -280,7 +286,7 @@ impl Replica {
         if append.origin != Origin::Noop {
             ctx.quotas.large.note_busy(ctx.now, self.core.key.local);
         }
-        self.log.append(ctx, first, &entries);
+        self.log.append(&mut ctx.quotas, &mut ctx.space, first, &entries);
         entry::attach(first, &mut entries, detached);
         entry::openings(first, &entries).for_each(|opening| self.histories.trust.own.push(opening));
         submission::Append { first, entries }

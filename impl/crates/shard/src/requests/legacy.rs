@@ -191,12 +191,14 @@ impl Asked<'_> {
         spans: &[PayloadSpan],
     ) -> Result<(), CloseReason> {
         check_member(&replica.core, peer)?;
-        replica.core.note_whole(ctx, || received(peer, &message, spans, &self.frame.body, true));
+        replica.core.note_whole(&mut ctx.records, || {
+            received(peer, &message, spans, &self.frame.body, true)
+        });
         let owed = match &message {
             Message::PreVote { .. } => Owed::PreVote(Term(self.header.term)),
             Message::RequestVote { .. } => Owed::Vote,
             Message::AppendEntries { .. }
-                if replica.outbox.is_congested() || space::drops(ctx, &message, spans) =>
+                if replica.outbox.is_congested() || space::drops(&ctx.space, &message, spans) =>
             {
                 ctx.reports.counters.dropped += 1; // the disk is far behind, or full
                 ctx.peers

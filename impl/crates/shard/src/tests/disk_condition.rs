@@ -74,7 +74,7 @@ fn a_leader_suspects_its_disk_once_slow_writes_have_cost_a_timeout() {
         ([500, 499], 50, false),
     ] {
         let (mut ctx, mut slowness) = (context(), Slowness::default());
-        writes.into_iter().for_each(|ms| slowness.record(&ctx, times(ms)));
+        writes.into_iter().for_each(|ms| slowness.record(&ctx.options, times(ms)));
         assert_eq!(
             [slowness.check(&mut ctx, times(open)), is_slow_after(&mut ctx, 2_000)],
             [expected; 2]

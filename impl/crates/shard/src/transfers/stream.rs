@@ -5,8 +5,8 @@
 //! others, and the receiver refuses it with the number that it expects. Only if that chunk was sent
 //! before the probe is it sent again. This covers a reconnect as well as a dropped frame.
 
-use super::{Id, STALLED_TIMEOUTS};
-use crate::{context::Context, timers::Millis};
+use super::{Id, STALLED_TIMEOUTS, Transfers};
+use crate::{context::Context, io::Outputs, timers::Millis};
 use bytes::Bytes;
 use roadstead_applier::{Chunk, GroupKey, TransferId, Work};
 use roadstead_spec::NodeId;
@@ -86,18 +86,18 @@ impl Stream {
     }
 
     /// The applier has read the next chunk.
-    pub(crate) fn push(&mut self, ctx: &mut Context, chunk: Chunk) {
+    pub(crate) fn push(&mut self, out: &mut Outputs, chunk: Chunk) {
         let fitting = READ_AHEAD_BYTES / chunk.items.len().max(1);
         self.read_ahead = fitting.clamp(1, READ_AHEAD_CHUNKS_MAX);
         if chunk.done {
-            self.close(ctx);
+            self.close(out);
         }
         self.chunks.push_back(chunk);
     }
 
-    pub(crate) fn close(&mut self, ctx: &mut Context) {
+    pub(crate) fn close(&mut self, out: &mut Outputs) {
         if !std::mem::replace(&mut self.is_read, true) {
-            ctx.out.job(self.key, Work::SnapshotClose { transfer: self.view });
+            out.job(self.key, Work::SnapshotClose { transfer: self.view });
         }
     }
 
@@ -122,12 +122,17 @@ impl Stream {
     }
 
     /// The receiver has all chunks before `next`. Returns whether that is progress.
-    pub(crate) fn acknowledge(&mut self, ctx: &mut Context, next: u64) -> bool {
+    pub(crate) fn acknowledge(
+        &mut self,
+        now: Millis,
+        transfers: &mut Transfers,
+        next: u64,
+    ) -> bool {
         let before = self.acknowledged;
         while let Some(chunk) = self.chunks.pop_front_if(|chunk| chunk.sequence < next) {
-            ctx.transfers.acknowledged(ctx.now, self.id, chunk.items.len());
+            transfers.acknowledged(now, self.id, chunk.items.len());
             (self.acknowledged, self.sent) = (chunk.sequence + 1, self.sent.saturating_sub(1));
-            (self.progressed, self.silent_since) = (ctx.now, ctx.now);
+            (self.progressed, self.silent_since) = (now, now);
             self.refusable.retain(|it| it.before > chunk.sequence);
         }
         self.acknowledged > before
@@ -147,7 +152,7 @@ impl Stream {
     /// The refusal of an earlier probe says nothing about what is in flight now.
     pub(crate) fn on_refusal(&mut self, ctx: &mut Context, next: u64) -> bool {
         let is_lost = self.refusable.pop_front().is_some_and(|it| it.is_probe && next < it.before);
-        !is_lost || self.resume_at(ctx, next)
+        !is_lost || self.resume_at(&mut ctx.transfers, next)
     }
 
     /// The connection broke, so earlier frames will not be refused any more.
@@ -156,16 +161,16 @@ impl Stream {
     }
 
     /// Returns whether that is possible: a receiver that has restarted needs chunks that are gone.
-    pub(crate) fn resume_at(&mut self, ctx: &mut Context, next: u64) -> bool {
-        self.rewind(ctx);
+    pub(crate) fn resume_at(&mut self, transfers: &mut Transfers, next: u64) -> bool {
+        self.rewind(transfers);
         next >= self.acknowledged
     }
 
     /// What is in flight will be sent again.
-    pub(crate) fn rewind(&mut self, ctx: &mut Context) {
+    pub(crate) fn rewind(&mut self, transfers: &mut Transfers) {
         let surplus = Refusable { before: self.acknowledged + self.sent as u64, is_probe: false };
         let count = (self.refusable.len() + self.sent).min(SURPLUS_MAX);
         (self.sent, self.refusable) = (0, vec![surplus; count].into());
-        ctx.transfers.release(self.id, usize::MAX);
+        transfers.release(self.id, usize::MAX);
     }
 }

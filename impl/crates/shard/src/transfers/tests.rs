@@ -182,7 +182,7 @@ fn streaming() -> (Context, Stream) {
     let mut stream = Stream::new(ctx.now, key, PEER, VIEW);
     ctx.now = Millis(5_000);
     assert_eq!(stream.probe(&ctx), None, "nothing is in flight");
-    (0..4).for_each(|sequence| stream.push(&mut ctx, chunk(sequence, 10)));
+    (0..4).for_each(|sequence| stream.push(&mut ctx.out, chunk(sequence, 10)));
     assert_eq!(send(&mut ctx, &mut stream), [0, 1, 2, 3]);
     (ctx, stream)
 }
@@ -203,9 +203,9 @@ fn await_probe(ctx: &mut Context, stream: &mut Stream) -> u64 {
 fn a_stream_reads_ahead_by_a_mebibyte_and_by_one_to_eight_chunks() {
     for (bytes, ahead) in [(0, 8), (300 << 10, 3), (2 << 20, 1)] {
         let (mut ctx, mut stream) = streaming();
-        stream.acknowledge(&mut ctx, 3);
-        (4..19).for_each(|sequence| stream.push(&mut ctx, chunk(sequence, 10)));
-        stream.push(&mut ctx, chunk(19, bytes));
+        stream.acknowledge(ctx.now, &mut ctx.transfers, 3);
+        (4..19).for_each(|sequence| stream.push(&mut ctx.out, chunk(sequence, 10)));
+        stream.push(&mut ctx.out, chunk(19, bytes));
         send(&mut ctx, &mut stream);
         let reads = ctx.out.jobs.iter().map(|job| match job {
             Job::Group(_, Work::SnapshotRead { sequence, .. }) => *sequence,
@@ -218,15 +218,22 @@ fn a_stream_reads_ahead_by_a_mebibyte_and_by_one_to_eight_chunks() {
 #[test]
 fn a_stream_closes_its_view_once_and_ends_with_the_last_acknowledgement() {
     let (mut ctx, mut stream) = streaming();
-    assert!(stream.acknowledge(&mut ctx, 2) && !stream.acknowledge(&mut ctx, 2));
+    assert!(
+        stream.acknowledge(ctx.now, &mut ctx.transfers, 2)
+            && !stream.acknowledge(ctx.now, &mut ctx.transfers, 2)
+    );
     assert_eq!((stream.chunks_in_flight(), ctx.transfers.snapshot_bytes(id(1))), (2, 20));
-    assert!(stream.acknowledge(&mut ctx, 4) && !stream.is_read() && !stream.is_delivered());
+    assert!(
+        stream.acknowledge(ctx.now, &mut ctx.transfers, 4)
+            && !stream.is_read()
+            && !stream.is_delivered()
+    );
     ctx.out.jobs.clear();
-    stream.push(&mut ctx, Chunk { done: true, ..chunk(4, 10) });
+    stream.push(&mut ctx.out, Chunk { done: true, ..chunk(4, 10) });
     assert_eq!(send(&mut ctx, &mut stream), [4]);
     assert!(stream.is_read() && !stream.is_delivered());
-    assert!(stream.acknowledge(&mut ctx, 5) && stream.is_delivered());
-    (0..2).for_each(|_| stream.close(&mut ctx));
+    assert!(stream.acknowledge(ctx.now, &mut ctx.transfers, 5) && stream.is_delivered());
+    (0..2).for_each(|_| stream.close(&mut ctx.out));
     assert!(matches!(ctx.out.jobs[..], [Job::Group(_, Work::SnapshotClose { .. })]));
 }
 
@@ -234,11 +241,11 @@ fn a_stream_closes_its_view_once_and_ends_with_the_last_acknowledgement() {
 fn a_stream_probes_after_each_silent_timeout_until_it_stalls() {
     let (mut ctx, mut stream) = streaming();
     ctx.now = Millis(5_500);
-    stream.push(&mut ctx, chunk(4, 10));
+    stream.push(&mut ctx.out, chunk(4, 10));
     send(&mut ctx, &mut stream);
     assert_eq!([(); 2].map(|()| await_probe(&mut ctx, &mut stream)), [6_001, 7_002]);
     ctx.now = Millis(7_500);
-    stream.acknowledge(&mut ctx, 1);
+    stream.acknowledge(ctx.now, &mut ctx.transfers, 1);
     assert_eq!(await_probe(&mut ctx, &mut stream), 8_501);
     assert_eq!(first_time(&mut ctx, |ctx| stream.is_stalled(ctx)), Some(67_501));
 }
@@ -247,10 +254,10 @@ fn a_stream_probes_after_each_silent_timeout_until_it_stalls() {
 fn only_chunks_from_before_a_refused_probe_are_resent() {
     for (next, goes_on, resent) in [(0, false, 3), (1, true, 3), (3, true, 1), (4, true, 0)] {
         let (mut ctx, mut stream) = streaming();
-        stream.acknowledge(&mut ctx, 1);
+        stream.acknowledge(ctx.now, &mut ctx.transfers, 1);
         assert!(stream.on_refusal(&mut ctx, next) && send(&mut ctx, &mut stream).is_empty());
         await_probe(&mut ctx, &mut stream);
-        stream.acknowledge(&mut ctx, next.min(3));
+        stream.acknowledge(ctx.now, &mut ctx.transfers, next.min(3));
         assert_eq!(stream.on_refusal(&mut ctx, next), goes_on);
         assert_eq!(send(&mut ctx, &mut stream).len(), resent, "{next}");
     }
@@ -262,16 +269,16 @@ fn refusals_of_frames_from_before_a_resend_are_ignored() {
         [(0, false, 1, 3), (2, false, 4, 5), (20, false, 1, 16), (2, true, 1, 0), (2, false, 5, 0)]
     {
         let (mut ctx, mut stream) = streaming();
-        stream.acknowledge(&mut ctx, 1);
+        stream.acknowledge(ctx.now, &mut ctx.transfers, 1);
         (0..probes).for_each(|_| _ = await_probe(&mut ctx, &mut stream));
-        stream.rewind(&mut ctx);
+        stream.rewind(&mut ctx.transfers);
         assert_eq!(ctx.transfers.in_flight(PEER), 0);
         if reconnects {
             stream.on_disconnect();
         }
-        (4..6).for_each(|sequence| stream.push(&mut ctx, chunk(sequence, 10)));
+        (4..6).for_each(|sequence| stream.push(&mut ctx.out, chunk(sequence, 10)));
         assert_eq!(send(&mut ctx, &mut stream), [1, 2, 3, 4, 5]);
-        stream.acknowledge(&mut ctx, acknowledged);
+        stream.acknowledge(ctx.now, &mut ctx.transfers, acknowledged);
         await_probe(&mut ctx, &mut stream);
         let rewinds =
             |_| stream.on_refusal(&mut ctx, acknowledged) && stream.chunks_in_flight() == 0;

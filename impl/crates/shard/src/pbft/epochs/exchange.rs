@@ -6,7 +6,10 @@ use super::{
     LAPSE_TIMEOUTS, invitation,
     reconfiguration::Reconfiguration,
 };
-use crate::{context::Context, pbft::core::Core};
+use crate::{
+    context::{Context, PeerNodes},
+    pbft::core::Core,
+};
 use roadstead_spec::{
     NodeId,
     pbft::epoch::Stage,
@@ -78,7 +81,10 @@ impl Replica {
                     self.epoch.handover.informed.insert(from);
                     if self.epoch.handover.ballots.hear(ctx.now, self.core.epoch(), from, ballots) {
                         let ballots = self.epoch.handover.ballots.signed_by(from);
-                        self.core.trace_epoch(ctx, || EpochFact::Received { from, ballots });
+                        self.core.trace_epoch(&mut ctx.records, || EpochFact::Received {
+                            from,
+                            ballots,
+                        });
                     }
                 }
             }
@@ -101,7 +107,8 @@ impl Replica {
                     let begun =
                         Ballot { stage: Stage::Begun, next: self.core.epoch().members.clone() };
                     let own = self.core.signer.seat();
-                    self.core.trace_epoch(ctx, || EpochFact::Signed(own, begun.clone()));
+                    self.core
+                        .trace_epoch(&mut ctx.records, || EpochFact::Signed(own, begun.clone()));
                     self.core.tell(ctx, from, self.reconfiguration().ballots_frame(Some(begun)));
                 }
             }
@@ -172,7 +179,7 @@ impl Replica {
                 self.core.tell_all(ctx, &EpochBody::Change(epoch.number, change.clone()));
             }
         }
-        let uninformed = self.reconfiguration().uninformed(ctx);
+        let uninformed = self.reconfiguration().uninformed(&ctx.peers);
         if !uninformed.is_empty() && self.epoch.handover.is_time_to_invite(ctx) {
             self.reconfiguration().invite(ctx, &uninformed, &self.genesis);
         }
@@ -190,7 +197,7 @@ impl Reconfiguration<'_> {
 
     /// Connected nodes that should be in this epoch, and are not known to be. Founders create the
     /// group by themselves.
-    pub(in crate::pbft) fn uninformed(self, ctx: &Context) -> Vec<NodeId> {
+    pub(in crate::pbft) fn uninformed(self, peers: &PeerNodes) -> Vec<NodeId> {
         let epoch = self.core.epoch();
         let next = self.next().into_iter().flat_map(|it| it.seats());
         let newcomers = next.filter(|it| !epoch.members.has(it)).map(|it| it.node);
@@ -199,7 +206,7 @@ impl Reconfiguration<'_> {
         let all =
             self.core.others().filter(|it| epoch.number > 0 && is_unheard(it)).chain(newcomers);
         all.filter(|it| is_absent(it) || !self.handover.informed.contains(it))
-            .filter(|it| ctx.peers.links.contains(it))
+            .filter(|it| peers.links.contains(it))
             .filter(|_| self.core.has_seat())
             .collect()
     }

@@ -23,7 +23,11 @@ pub use operator::NotApproved;
 pub(super) use state::EpochState;
 
 use super::{Replica, core::Core, log::Log, params, step::NO_PAYLOAD, stored};
-use crate::{context::Context, io::Lifecycle, timers::Millis};
+use crate::{
+    context::{Context, PeerNodes},
+    io::{Lifecycle, Outputs},
+    timers::Millis,
+};
 use ballots::Ballots;
 use reconfiguration::Reconfiguration;
 use roadstead_spec::{
@@ -81,10 +85,10 @@ impl Handover {
 }
 
 impl Core {
-    fn report_members(&self, ctx: &mut Context) {
+    fn report_members(&self, peers: &mut PeerNodes, out: &mut Outputs) {
         let nodes = self.epoch().members.nodes();
-        ctx.peers.may_lie.extend(&nodes);
-        ctx.out.lifecycle.push(Lifecycle::Signers(self.group, nodes));
+        peers.may_lie.extend(&nodes);
+        out.lifecycle.push(Lifecycle::Signers(self.group, nodes));
     }
 }
 
@@ -111,7 +115,10 @@ impl Replica {
     pub(super) fn save_membership(&mut self, ctx: &mut Context) {
         let ticket = self.log.save_members(ctx, self.membership.to_bytes());
         let approved = &self.membership.approved;
-        self.core.trace_epoch(ctx, || EpochFact::Saving { ticket, approved: approved.clone() });
+        self.core.trace_epoch(&mut ctx.records, || EpochFact::Saving {
+            ticket,
+            approved: approved.clone(),
+        });
     }
 
     /// Others have signed under the founders' keys, so the configuration may change from now on.
@@ -126,7 +133,7 @@ impl Replica {
         let is_newcomer = !self.core.is_member() && !self.membership.is_needless;
         self.epoch.handover.wanted = is_newcomer.then_some(ctx.now);
         if self.core.epoch().number > 0 {
-            self.core.report_members(ctx);
+            self.core.report_members(&mut ctx.peers, &mut ctx.out);
         }
         self.hand_over(ctx);
     }
@@ -167,7 +174,7 @@ impl Replica {
         {
             has_news = true;
             for (by, ballot) in self.epoch.handover.ballots.signed_by(self.core.state.id) {
-                self.core.trace_epoch(ctx, || EpochFact::Signed(by, ballot));
+                self.core.trace_epoch(&mut ctx.records, || EpochFact::Signed(by, ballot));
             }
         }
         let next = self.reconfiguration().next().cloned();
@@ -231,7 +238,7 @@ impl Replica {
         let Membership { epochs, salt, .. } = &self.membership;
         self.membership = Membership::new(epochs.clone(), true, *salt);
         self.membership.epochs.certificates.extend_from_slice(certificates);
-        self.reconfiguration().trace_certificates(ctx);
+        self.reconfiguration().trace_certificates(&mut ctx.records);
         self.log.end_epoch();
         self.renew_signer(ctx);
         self.save_membership(ctx);
@@ -239,14 +246,14 @@ impl Replica {
         self.epoch.replace(ctx, &self.core);
         self.peers.end_epoch(&self.core);
         super::evidence::prune(&self.core, &self.membership, &mut self.log);
-        self.state_receiver.abort(ctx, &self.core);
+        self.state_receiver.abort(&mut ctx.out, &self.core);
 
         let (before, mut effects) = (self.core.state.hard, Vec::new());
         epoch::begin(&mut self.core.state, number, base, &mut effects);
         let params = Box::new(self.core.params.clone());
-        self.core.trace(ctx, || PbftFact::Began { params, epoch: number, base });
+        self.core.trace(&mut ctx.records, || PbftFact::Began { params, epoch: number, base });
         self.carry_out(ctx, before, effects, &NO_PAYLOAD);
-        self.core.report_members(ctx);
+        self.core.report_members(&mut ctx.peers, &mut ctx.out);
         let members = operator::list(self.core.params.members().iter());
         let group = self.core.group;
         roadstead_base::group_info!(%group, epoch = number, %members, "membership changed");

@@ -91,7 +91,7 @@ fn a_change_is_shown_with_one_approval_and_under_way_with_a_quorum() {
         );
         assert!(change.text.starts_with("add 5: ") && change.text.ends_with(text), "{change:?}");
         assert_eq!(it.reconfiguration().configuration().changing, missing == 0);
-        assert_eq!(it.reconfiguration().uninformed(&ctx).len(), usize::from(missing == 0));
+        assert_eq!(it.reconfiguration().uninformed(&ctx.peers).len(), usize::from(missing == 0));
     }
 }
 
@@ -104,11 +104,11 @@ fn a_connected_newcomer_is_invited_once_per_timeout_until_it_has_the_group() {
         assert_eq!(take_frames(&mut ctx).len(), usize::from(is_invited), "at {now}");
     }
     it.epoch.handover.informed.insert(node);
-    assert_eq!(it.reconfiguration().uninformed(&ctx), []);
+    assert_eq!(it.reconfiguration().uninformed(&ctx.peers), []);
     it.peers.absent.insert(node);
-    assert_eq!(it.reconfiguration().uninformed(&ctx), [node]);
+    assert_eq!(it.reconfiguration().uninformed(&ctx.peers), [node]);
     ctx.peers.links.remove(&node);
-    assert_eq!(it.reconfiguration().uninformed(&ctx), []);
+    assert_eq!(it.reconfiguration().uninformed(&ctx.peers), []);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! verified again, but only if the run is traced.
 
 use super::reconfiguration::Reconfiguration;
-use crate::{context::Context, pbft::core::Core};
+use crate::{context::Context, pbft::core::Core, trace::Keeper};
 use roadstead_base::epochs::Epoch;
 use roadstead_spec::{
     Index,
@@ -20,16 +20,20 @@ fn signers(epoch: &Epoch, resolution: &Resolution) -> Vec<Seat> {
 
 impl Core {
     /// Records a fact of the current epoch.
-    pub(in crate::pbft) fn trace_epoch(&self, ctx: &mut Context, fact: impl FnOnce() -> EpochFact) {
+    pub(in crate::pbft) fn trace_epoch(
+        &self,
+        records: &mut Keeper,
+        fact: impl FnOnce() -> EpochFact,
+    ) {
         let name = self.epoch().name;
-        self.trace(ctx, || PbftFact::Epoch { name, fact: Box::new(fact()) });
+        self.trace(records, || PbftFact::Epoch { name, fact: Box::new(fact()) });
     }
 }
 
 impl Reconfiguration<'_> {
     pub(in crate::pbft) fn trace_entered(self, ctx: &mut Context) {
         let epoch = self.core.epoch();
-        self.core.trace_epoch(ctx, || EpochFact::Entered {
+        self.core.trace_epoch(&mut ctx.records, || EpochFact::Entered {
             epoch: epoch.number,
             base: epoch.base,
             members: epoch.members.clone(),
@@ -42,7 +46,7 @@ impl Reconfiguration<'_> {
     /// Records the change, if it is among the entries that were appended from `first` on.
     pub(in crate::pbft) fn trace_ordered(self, ctx: &mut Context, first: Index) {
         if let Some(change) = self.log.change.as_ref().filter(|it| it.at.index >= first) {
-            self.core.trace_epoch(ctx, || EpochFact::Ordered {
+            self.core.trace_epoch(&mut ctx.records, || EpochFact::Ordered {
                 at: change.at,
                 ballot: change.resolution.ballot.clone(),
                 signers: signers(self.core.epoch(), &change.resolution),
@@ -51,8 +55,8 @@ impl Reconfiguration<'_> {
     }
 
     /// Records the certificates of the current epoch and of later ones.
-    pub(super) fn trace_certificates(self, ctx: &mut Context) {
-        if !ctx.records.is_whole() {
+    pub(super) fn trace_certificates(self, records: &mut Keeper) {
+        if !records.is_whole() {
             return;
         }
         let certified =
@@ -60,7 +64,7 @@ impl Reconfiguration<'_> {
         for (epoch, certificate) in certified.skip(self.core.epoch().number as usize) {
             let (ballot, signers) = (certificate.ballot.clone(), signers(&epoch, certificate));
             let fact = Box::new(EpochFact::Certified { ballot, signers });
-            self.core.trace(ctx, || PbftFact::Epoch { name: epoch.name, fact });
+            self.core.trace(records, || PbftFact::Epoch { name: epoch.name, fact });
         }
     }
 }

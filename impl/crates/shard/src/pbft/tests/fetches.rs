@@ -210,12 +210,12 @@ fn pongs_distinguish_a_lost_response_from_a_congested_link() {
 #[test]
 fn sources_get_equal_shares_of_time_and_a_failed_one_comes_last() {
     let ((ctx, Replica { core, .. }), mut sources) = (pbft_replica(1), Sources::default());
-    let mut equals = [(); 3].map(|()| sources.choose(&ctx, &core).unwrap().0);
+    let mut equals = [(); 3].map(|()| sources.choose(&ctx.peers, &core).unwrap().0);
     equals.sort_unstable();
     assert_eq!(equals, [2, 3, 4]);
     let mut fetches = [0; 3];
     for _ in 0..32 {
-        let source = sources.choose(&ctx, &core).unwrap();
+        let source = sources.choose(&ctx.peers, &core).unwrap();
         fetches[source.0 as usize - 2] += 1;
         sources.record(source, [10, 20, 100][source.0 as usize - 2], true);
     }
@@ -223,7 +223,7 @@ fn sources_get_equal_shares_of_time_and_a_failed_one_comes_last() {
     for (source, ms, has_succeeded) in [(2, 500, true), (3, 0, false), (4, 0, false)] {
         sources.record(NodeId(source), ms, has_succeeded);
     }
-    assert!((0..3).all(|_| sources.choose(&ctx, &core) == Some(NodeId(2))));
+    assert!((0..3).all(|_| sources.choose(&ctx.peers, &core) == Some(NodeId(2))));
 }
 
 /// A member at 1,000 ms that has committed 50 entries, of which the peer has reported 20.

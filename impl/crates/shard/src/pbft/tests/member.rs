@@ -31,7 +31,7 @@ fn only_a_message_that_could_change_something_is_verified() {
     ctx.space.set(ctx.now, Room::Full);
     let state = &mut it.core.state;
     (state.hard.view, state.hard.lock, state.log) = (Term(5), lock, Log::new(at(5, 1), Vec::new()));
-    it.core.step(&mut ctx, Event::Receive { from: NodeId(4), message: prepare(5, 8) });
+    it.core.step(&mut ctx.records, Event::Receive { from: NodeId(4), message: prepare(5, 8) });
     let entered = [
         (3, prepare(5, 8), 1),
         (4, prepare(5, 8), 0),
@@ -154,7 +154,7 @@ fn reads_bypass_the_log_only_if_space_is_short_and_a_quorum_is_connected() {
 fn a_proposal_is_retransmitted_until_it_is_committed() {
     let (mut ctx, mut it) = pbft_replica(1);
     let proposal = Message::PrePrepare { view: it.core.view(), prev: at(4, 1), end: at(5, 1) };
-    it.epoch.sender.sign(&mut ctx, &it.core, &it.log, &it.epoch.votes, proposal);
+    it.epoch.sender.sign(&mut ctx.records, &it.core, &it.log, &it.epoch.votes, proposal);
     for (committed, expected) in [(4, &[2, 3, 4][..]), (5, &[])] {
         it.core.state.log = Log::new(at(committed, 1), Vec::new());
         it.sending().retransmit(&mut ctx);

@@ -152,9 +152,15 @@ fn commits_of_three_open_batches_are_deferred_once_and_the_newest_come_first() {
         core.state.log = open_batches(open);
         assert_eq!(deferred.defer(&core, ctx.now, &commit(by, view, index)), expected);
     }
-    assert_eq!(deferred.poll(&mut ctx, &core, true), Some(commit(1, 1, 3)));
+    assert_eq!(deferred.poll(ctx.now, &mut ctx.timers, &core, true), Some(commit(1, 1, 3)));
     ctx.now = Millis(10);
     deferred.on_commit(&ctx, Index(1));
-    assert_eq!(first_time(&mut ctx, |ctx| deferred.poll(ctx, &core, false).is_some()), Some(20));
-    assert_eq!((ctx.timers.next(), deferred.poll(&mut ctx, &core, true)), (Millis(20), None));
+    assert_eq!(
+        first_time(&mut ctx, |ctx| deferred.poll(ctx.now, &mut ctx.timers, &core, false).is_some()),
+        Some(20)
+    );
+    assert_eq!(
+        (ctx.timers.next(), deferred.poll(ctx.now, &mut ctx.timers, &core, true)),
+        (Millis(20), None)
+    );
 }

@@ -66,7 +66,7 @@ fn only_a_first_timeout_or_a_backoff_is_cut_short_and_not_while_queued() {
         let mut it = ElectionTimer { deadline, ..ElectionTimer::new(Term(0)) };
         it.end_backoff(&mut ctx, &core);
         assert_eq!(it.deadline <= Millis(2_000), ends);
-        it.skip_first(&mut ctx, &core);
+        it.skip_first(ctx.now, &mut ctx.timers, &core);
         assert_eq!(it.deadline == ctx.now, skips);
     }
 }

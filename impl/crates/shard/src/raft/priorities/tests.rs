@@ -47,7 +47,7 @@ fn a_node_begins_at_most_fifty_transfers_per_tick() {
 #[test]
 fn a_follower_ignores_offers() {
     let (mut ctx, mut it) = raft_replica();
-    it.on_offer(&mut ctx, PEER, OFFER);
+    it.on_offer(ctx.now, &mut ctx.leadership, PEER, OFFER);
     assert_eq!(it.core.offers.of(&ctx.leadership, PEER), Offer::SILENT);
 }
 
@@ -67,7 +67,7 @@ fn an_outranked_leader_listens_first_and_waits_for_the_peer_to_settle_unless_its
         (ctx.now, it.preference.elected) = (Millis(connected), Millis(elected));
         ctx.leadership.is_stopping = stops;
         ctx.leadership.targets.up(ctx.now, PEER, false);
-        it.on_offer(&mut ctx, PEER, OFFER);
+        it.on_offer(ctx.now, &mut ctx.leadership, PEER, OFFER);
         assert_eq!(first_time(&mut ctx, |ctx| it.has_priority_work(ctx)), due);
     }
 }
@@ -99,7 +99,7 @@ fn a_peer_that_reconnects_does_not_end_a_backoff() {
         ctx.leadership.priorities.own.set(None, 0);
         let epoch = ctx.peers.nodes.liveness.epoch();
         ctx.peers.nodes.liveness.hear(PEER, epoch);
-        it.on_offer(&mut ctx, PEER, OFFER);
+        it.on_offer(ctx.now, &mut ctx.leadership, PEER, OFFER);
         backoff(&mut it.preference).begin(0, 60_000);
         for (now, transfers) in [(59_999, false), (60_000, true)] {
             ctx.now = Millis(now);

@@ -35,8 +35,8 @@ fn the_shared_window_holds_the_backlog_in_flight_and_a_frame_for_a_read() {
         (5, 2, false, 0, 5),
     ] {
         (ctx.now, it.reading) = (Millis(now), reads.then_some(Allowance::All));
-        it.acknowledge(&mut ctx, id, Index(matched));
-        it.charge(&mut ctx, id);
+        it.acknowledge(ctx.now, &mut ctx.transfers, id, Index(matched));
+        it.charge(&ctx.options, &mut ctx.transfers, id);
         assert_eq!((ctx.transfers.in_flight(PEER), it.active), (bytes, Millis(active)));
     }
 }
