@@ -94,7 +94,6 @@ pub use meter::Load;
 pub use options::ShardOptions;
 pub use pbft::epochs::NotApproved;
 pub use raft::{forced::forced_recovery, membership::NotChanged};
-
 pub use roadstead_base::response::{NoAnswer, Rejection, Response};
 pub use slot::OpenGroup;
 pub use status::Reporter;

@@ -15,7 +15,7 @@ use roadstead_spec::{GroupId, Incarnation, Index, NodeId, dispatch::NotRegistere
 use roadstead_store::Protocol;
 
 impl Shard {
-    /// Opens a group; what became of it is reported by [`Lifecycle`].
+    /// Opens a group; what became of it is reported by [`crate::Lifecycle`].
     ///
     /// # Errors
     /// When the group is here already, or this incarnation was removed.
@@ -47,8 +47,8 @@ impl Shard {
         self.groups.for_each(&mut self.ctx, |_, _| {});
     }
 
-    /// Deletes the data of a removed group; [`Lifecycle::Destroyed`] reports when the last of it is
-    /// gone.
+    /// Deletes the data of a removed group; [`crate::Lifecycle::Destroyed`] reports when the last
+    /// of it is gone.
     pub fn destroy(&mut self, key: GroupKey) {
         self.ctx.out.job(key, Work::Destroy);
     }
@@ -155,8 +155,8 @@ impl Shard {
     }
 
     /// Makes the next checkpoint compact this group's log whatever its length.
-    /// [`Lifecycle::SnapshotTaken`] tells when that is done, unless the group fails or is removed
-    /// before.
+    /// [`crate::Lifecycle::SnapshotTaken`] tells when that is done, unless the group fails or is
+    /// removed before.
     ///
     /// # Errors
     /// When the group does not run here.

@@ -82,7 +82,7 @@ impl Shard {
         self.arrivals.reserved = groups;
     }
 
-    /// Peers that ask for [`Relay::USERS`] reach this group.
+    /// Peers that ask for [`roadstead_spec::wire::body::Relay::USERS`] reach this group.
     pub fn set_default_group(&mut self, group: GroupId) {
         self.arrivals.default_group = Some(group);
     }
