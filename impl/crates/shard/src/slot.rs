@@ -252,7 +252,9 @@ impl Slot {
         let Phase::Opening(opening) = std::mem::replace(&mut self.phase, Phase::Removing) else {
             return;
         };
-        self.phase = match Running::begin(ctx, &self.record, self.key, *opening, applied) {
+        let begun =
+            Running::begin(ctx, &self.record, self.key, *opening, applied).map_err(Halt::from);
+        self.phase = match begun {
             Ok(running) => {
                 ctx.out.lifecycle.push(Lifecycle::Opened(self.record.group));
                 ctx.sleepers.awake.insert(self.key.local);
