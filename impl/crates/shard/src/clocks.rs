@@ -1,17 +1,17 @@
 //! The wall clocks of this node and of its peers, which report theirs with each node heartbeat.
 //! [`roadstead_spec::clock`] derives a group's time from them.
 
-use crate::{Shard, context::Context, timers::Millis};
+use crate::timers::Millis;
 use roadstead_spec::{
-    GroupId, NodeId,
-    clock::{self, JumpFilter, Reading, SETTLE_MS},
+    NodeId,
+    clock::{JumpFilter, Reading, SETTLE_MS},
 };
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
     filter: JumpFilter,
-    /// See [`Shard::date_journals`].
+    /// See [`crate::Shard::date_journals`].
     pub(crate) dates_journals: bool,
     /// Each node's last time, and when it arrived. Delay only makes a clock seem earlier.
     pub(crate) reported: BTreeMap<NodeId, (u64, Millis)>,
@@ -25,20 +25,11 @@ impl Clocks {
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.reported.remove(&node);
     }
-}
 
-impl Shard {
-    /// Whether tenants' logs get the time. All their members must understand that command.
-    pub const fn date_journals(&mut self, is_on: bool) {
-        self.ctx.peers.clocks.dates_journals = is_on;
-    }
-
-    /// Passes in the machine's clocks, before a turn. Groups that keep a time, as contract groups
-    /// do, need it to accept writes.
-    pub fn set_wall_clock(&mut self, now: Millis, reading: Reading) {
-        let clocks = &mut self.ctx.peers.clocks;
-        let had_jumped = clocks.filter.has_jumped();
-        let time = clocks.filter.time(reading);
+    /// Takes a reading of the clocks of `node`, which is this one.
+    pub(crate) fn set_own(&mut self, node: NodeId, now: Millis, reading: Reading) {
+        let had_jumped = self.filter.has_jumped();
+        let time = self.filter.time(reading);
         if !had_jumped && time < reading.wall {
             tracing::warn!(
                 seconds = (reading.wall - time) / 1_000,
@@ -47,26 +38,6 @@ impl Shard {
                 SETTLE_MS / 60_000
             );
         }
-        clocks.report(self.ctx.options.node, Some(time), now);
-    }
-}
-
-impl Context {
-    /// A node's clock, in milliseconds since 1970.
-    pub(crate) fn clock_of(&self, node: NodeId) -> Option<u64> {
-        let (time, arrived) = self.peers.clocks.reported.get(&node)?;
-        Some(time.saturating_add(self.now.since(*arrived)))
-    }
-
-    /// A group's time, in seconds since 1970. `None` until a quorum has been heard.
-    pub(crate) fn quorum_time(
-        &self,
-        group: GroupId,
-        voters: impl Iterator<Item = NodeId>,
-        is_quorum: impl Fn(&dyn Fn(NodeId) -> bool) -> bool,
-    ) -> Option<u64> {
-        let clocks = voters.filter_map(|node| Some((node, self.clock_of(node)?))).collect();
-        let cannot_report = |node| self.peers.legacy.carries(group, node);
-        Some(clock::quorum_time(&clocks, cannot_report, is_quorum)? / 1_000)
+        self.report(node, Some(time), now);
     }
 }

@@ -1,26 +1,31 @@
 //! The phases of a group on this node: opening, running, failed, being removed.
 
-use super::{
+mod quiet;
+
+use crate::{
     classifier::Classifier,
     condition::{Condition, Trouble, UNKNOWN_LINEAGE},
     context::Context,
     growth::Estimator,
+    halt::{Halt, NotStarted},
     io::Lifecycle,
-    legacy::MET_NURAFT,
-    member::Member,
-    pbft,
-    quiet::Sleep,
-    raft,
+    member::{Member, Opening},
+    pbft, raft,
     timers::Millis,
 };
+use quiet::Sleep;
 use roadstead_applier::{Gone, GroupKey, Outcome, StateEpoch, Work};
-use roadstead_base::restore::Closure;
 use roadstead_base::{
     outcome::{self, Reason},
     response::Rejection,
+    restore::Closure,
     state_machine::{SizeGauge, StateMachine},
 };
-use roadstead_spec::{EntryId, NodeId, cluster::round_size, raft::HardState};
+use roadstead_spec::{
+    EntryId, NodeId,
+    cluster::{CATALOG, round_size},
+    raft::HardState,
+};
 use roadstead_store::{GroupRecord, LogSize, Protocol, Recovered};
 
 /// What a group is opened with.
@@ -49,36 +54,10 @@ pub(crate) enum Phase {
     Removing,
 }
 
-/// Why a group has stopped on this node.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Halt {
-    #[error("{}", raft::membership::SUPERSEDED)]
-    Superseded,
-    #[error("{}", MET_NURAFT)]
-    MetNuRaft,
-    #[error("{0}")]
-    Other(String),
-}
-
-impl From<String> for Halt {
-    fn from(message: String) -> Self {
-        Self::Other(message)
-    }
-}
-
 impl Phase {
     pub(crate) fn running(&mut self) -> Option<&mut Running> {
         if let Self::Running(running) = self { Some(running) } else { None }
     }
-}
-
-/// What waits for the state machine.
-pub(crate) struct Opening {
-    pub(crate) recovered: Recovered,
-    pub(crate) size: LogSize,
-    pub(crate) epoch: StateEpoch,
-    pub(crate) classifier: Classifier,
-    pub(crate) estimator: Estimator,
 }
 
 /// A running group, by protocol.
@@ -94,7 +73,7 @@ impl Running {
         key: GroupKey,
         opening: Opening,
         applied: EntryId,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NotStarted> {
         match record.protocol {
             Protocol::Raft => raft::Replica::begin(ctx, record, key, opening, applied)
                 .map(|raft| Self::Raft(Box::new(raft))),
@@ -273,7 +252,9 @@ impl Slot {
         let Phase::Opening(opening) = std::mem::replace(&mut self.phase, Phase::Removing) else {
             return;
         };
-        self.phase = match Running::begin(ctx, &self.record, self.key, *opening, applied) {
+        let begun =
+            Running::begin(ctx, &self.record, self.key, *opening, applied).map_err(Halt::from);
+        self.phase = match begun {
             Ok(running) => {
                 ctx.out.lifecycle.push(Lifecycle::Opened(self.record.group));
                 ctx.sleepers.awake.insert(self.key.local);
@@ -352,6 +333,11 @@ impl Slot {
             Phase::Removing => Rejection::NoSuchGroup,
             Phase::Opening(..) | Phase::Running(_) => outcome::public_rejection(Reason::Opening),
         }
+    }
+
+    /// Whether it counts among the user's groups.
+    pub(crate) fn is_listed(&self) -> bool {
+        !self.is_removed() && self.record.service != CATALOG
     }
 }
 

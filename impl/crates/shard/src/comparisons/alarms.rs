@@ -1,12 +1,15 @@
 //! Raises, words and clears the alarms of a group whose members' states differ.
 
-use crate::{context::Context, raft::rounds::Finding, timers::Millis};
+use crate::{
+    context::Context,
+    corruption::{PAGE, outvoted, repair, way_back},
+    raft::rounds::Finding,
+    timers::Millis,
+};
 use roadstead_base::api_types::Alarm;
 use roadstead_spec::{GroupId, Index, NodeId, corruption::Verdict, raft::Config};
 use roadstead_store::{GroupRecord, Protocol};
 use std::collections::BTreeMap;
-
-const PAGE: &str = "docs/operate/alarms.md";
 
 /// By the member that they are about, each with the time at which it was raised.
 #[derive(Default)]
@@ -37,7 +40,7 @@ impl Alarms {
                             record.group,
                             way_back(record.group, record.protocol)
                         );
-                        self.raise(ctx, record.group, (member, true), reason);
+                        self.raise(ctx.now, record.group, (member, true), reason);
                     }
                 }
             }
@@ -81,14 +84,14 @@ impl Alarms {
              entry {at}; no quorum agrees on one state, so all members keep serving; {advice} \
              ({PAGE})"
         );
-        self.raise(ctx, group, (ctx.options.node, false), reason);
+        self.raise(ctx.now, group, (ctx.options.node, false), reason);
     }
 
     /// This member is outvoted. It hears no more of the others, so alarms about them go.
     pub(super) fn set_stopped(&mut self, ctx: &Context, record: &GroupRecord, at: Index) {
         let own = ctx.options.node;
         self.0.retain(|member, _| *member == own);
-        self.raise(ctx, record.group, (own, true), outvoted(record.group, record.protocol, at));
+        self.raise(ctx.now, record.group, (own, true), outvoted(record.group, record.protocol, at));
     }
 
     /// Alarms about nodes that are no members any more go, and so does that of the last member.
@@ -102,7 +105,7 @@ impl Alarms {
 
     fn raise(
         &mut self,
-        ctx: &Context,
+        now: Millis,
         group: GroupId,
         (member, outvoted): (NodeId, bool),
         reason: String,
@@ -111,7 +114,7 @@ impl Alarms {
         if before.is_none() {
             tracing::error!(%group, %member, "alarm {}: {reason}", Alarm::CORRUPT);
         }
-        let since = before.map_or(ctx.now, |(since, _)| *since);
+        let since = before.map_or(now, |(since, _)| *since);
         let mut alarm = Alarm::new(Alarm::CORRUPT, member.0);
         (alarm.group, alarm.outvoted, alarm.reason) = (Some(group.get()), outvoted, reason);
         self.0.insert(member, (since, alarm));
@@ -122,31 +125,4 @@ impl Alarms {
             tracing::info!(group, %member, "alarm {kind} cleared");
         }
     }
-}
-
-/// Why a member has stopped, and how it comes back.
-pub(crate) fn outvoted(group: GroupId, protocol: Protocol, at: Index) -> String {
-    format!(
-        "the state of this member of group {group} differs from that of a quorum after entry \
-         {at}: its data is damaged, or its state machine is not deterministic; this member no \
-         longer serves or votes, and the others keep running; {}",
-        way_back(group, protocol)
-    )
-}
-
-fn way_back(group: GroupId, protocol: Protocol) -> String {
-    match protocol {
-        Protocol::Raft => {
-            format!("to rebuild the replica, stop its node, {} ({PAGE})", repair(group))
-        }
-        Protocol::Pbft => format!(
-            "to rebuild the replica, stop its node, {}; then run `roadstead node rekey NODE` \
-             ({PAGE})",
-            repair(group)
-        ),
-    }
-}
-
-fn repair(group: GroupId) -> String {
-    format!("run `roadstead repair DATA --group {group} --yes`, and start the node")
 }

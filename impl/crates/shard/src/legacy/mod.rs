@@ -1,34 +1,28 @@
 //! Compatibility with NuRaft: group 0 over connections with the legacy header (version 0).
 //! `roadstead_spec::wire::legacy::translate` translates the messages; this module matches answers
-//! to requests. Raft's driver calls it through [`hooks`].
+//! to requests. Raft's driver calls it through [`crate::raft::legacy`].
 //!
 //! Two rules hold everything together. The k-th answer of a connection belongs to its k-th request:
 //! so frames go to the very connection that they were made for, and one that cannot take them is
 //! closed. And every request is answered or its connection is closed: so nobody's answer can be
 //! taken for somebody else's, whatever is dropped within this node.
 
-mod answer_order;
-mod answering;
+pub(crate) mod answer_order;
 mod asking;
-mod hooks;
-mod nuraft;
 
-pub(crate) use hooks::{
-    answer, answer_chunk, blocks_quorum, forward, is_orphan, needs_empty_noop, probe_snapshot,
-    send, send_chunk,
-};
-pub(crate) use nuraft::MET_NURAFT;
-
-use super::{io::Outputs, raft::core::Core, timers::Millis};
+use crate::{io::Outputs, timers::Millis};
 use answer_order::Answering;
 use asking::Asking;
 use roadstead_base::{close::CloseReason, frame::ConnId};
 use roadstead_spec::{
     GroupId, NodeId, Term,
+    raft::State,
     wire::legacy::translate::{Asked, Ends},
 };
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 /// All version 0 connections of a node, seen from group 0.
 #[derive(Debug, Default)]
@@ -42,7 +36,7 @@ pub(crate) struct Links {
     /// it would come in another one's place.
     closing: BTreeSet<ConnId>,
     /// Group 0 as it was last stepped; `None` while it does not run here.
-    view: Option<View>,
+    pub(crate) view: Option<View>,
     /// Group 0 is not in its first incarnation, which is the one that version 0 means. Then nothing
     /// travels by version 0: a peer that missed the new incarnation would count as a member of it.
     is_reincarnated: bool,
@@ -50,11 +44,11 @@ pub(crate) struct Links {
 
 /// What version 0 tells of group 0 in answers that the core has no part in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct View {
+pub(crate) struct View {
     /// The term that it is in.
     term: Term,
     /// Who leads it.
-    leader: Option<NodeId>,
+    pub(crate) leader: Option<NodeId>,
 }
 
 impl Links {
@@ -68,21 +62,21 @@ impl Links {
         self.can_carry(group) && self.speaks_legacy(peer)
     }
 
-    fn can_carry(&self, group: GroupId) -> bool {
+    pub(crate) fn can_carry(&self, group: GroupId) -> bool {
         group == GroupId::DEFAULT && !self.is_reincarnated
     }
 
     /// A group opens on this node.
-    pub(super) fn opened(&mut self, group: GroupId, generation: u64) {
+    pub(crate) fn opened(&mut self, group: GroupId, generation: u64) {
         if group == GroupId::DEFAULT {
             self.is_reincarnated = generation > 1;
         }
     }
 
     /// A group was stepped, or (`None`) does not run as a Raft group.
-    pub(super) fn follow(&mut self, group: GroupId, core: Option<&Core>) {
+    pub(crate) fn follow(&mut self, group: GroupId, state: Option<&State>) {
         if group == GroupId::DEFAULT {
-            self.view = core.map(|it| View { term: it.state.hard.term, leader: it.state.leader() });
+            self.view = state.map(|it| View { term: it.hard.term, leader: it.leader() });
         }
     }
 
@@ -100,7 +94,7 @@ impl Links {
 
     /// The connection to `peer` is gone, unless a newer one took its place. Returns whether it was
     /// ours.
-    pub(super) fn down(&mut self, peer: NodeId, conn: ConnId) -> bool {
+    pub(crate) fn down(&mut self, peer: NodeId, conn: ConnId) -> bool {
         let current = self.asking.get(&peer).is_some_and(|asking| asking.conn == conn);
         if current {
             self.asking.remove(&peer);
@@ -109,13 +103,17 @@ impl Links {
     }
 
     /// A connection of a peer or a client is gone: its answers have nowhere to go.
-    pub(super) fn gone(&mut self, conn: ConnId) {
+    pub(crate) fn gone(&mut self, conn: ConnId) {
         self.answering.remove(&conn);
         self.closing.remove(&conn);
     }
 
+    pub(crate) fn is_closing(&self, conn: ConnId) -> bool {
+        self.closing.contains(&conn)
+    }
+
     /// Closes a connection that somebody else dialled.
-    fn close(&mut self, out: &mut Outputs, conn: ConnId, reason: CloseReason) {
+    pub(crate) fn close(&mut self, out: &mut Outputs, conn: ConnId, reason: CloseReason) {
         if self.answering.remove(&conn).is_some() {
             self.closing.insert(conn);
             out.closes.push((conn, reason));
@@ -139,7 +137,14 @@ impl Links {
     }
 
     /// Writes every answer whose turn has come, and every request.
-    pub(super) fn flush(&mut self, node: NodeId, out: &mut Outputs) {
+    pub(crate) fn flush(&mut self, node: NodeId, out: &mut Outputs) {
+        if self.is_idle() {
+            return;
+        }
+        if self.view.is_none() {
+            // Group 0 has stopped here, or never ran.
+            self.close_waiting(out, None, CloseReason::NoGroupZero);
+        }
         let term = self.view.map_or(Term(0), |view| view.term);
         for (conn, answering) in &mut self.answering {
             answering.flush(*conn, node, term, out);
@@ -151,7 +156,7 @@ impl Links {
 
     /// Gives up connections on which the core's requests got no answer for longer than `timeout`;
     /// returns their peers.
-    pub(super) fn overdue(&mut self, now: Millis, timeout: u64, out: &mut Outputs) -> Vec<NodeId> {
+    pub(crate) fn overdue(&mut self, now: Millis, timeout: u64, out: &mut Outputs) -> Vec<NodeId> {
         let overdue = self.asking.iter().filter(|(_, asking)| asking.is_overdue(now, timeout));
         let peers: Vec<NodeId> = overdue.map(|(peer, _)| *peer).collect();
         for peer in &peers {
@@ -161,10 +166,20 @@ impl Links {
     }
 
     /// Closes the connection to `peer`.
-    pub(super) fn give_up(&mut self, out: &mut Outputs, peer: NodeId, reason: CloseReason) {
+    pub(crate) fn give_up(&mut self, out: &mut Outputs, peer: NodeId, reason: CloseReason) {
         if let Some(asking) = self.asking.remove(&peer) {
             out.closes.push((asking.conn, reason));
         }
+    }
+
+    /// The connection that we dialled to `peer`.
+    pub(crate) fn asking(&mut self, peer: NodeId) -> Option<&mut Asking> {
+        self.asking.get_mut(&peer)
+    }
+
+    /// Whether somebody else has dialled a connection.
+    pub(crate) fn is_asked(&self) -> bool {
+        !self.answering.is_empty()
     }
 }
 

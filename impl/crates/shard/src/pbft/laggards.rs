@@ -3,10 +3,7 @@
 //!
 //! Reports are not signed. A false one costs its sender proposals, and others a bounded log.
 
-use super::{
-    Replica,
-    core::{Core, timeout_ms},
-};
+use super::{Replica, core::Core, peers::Peers};
 use crate::{
     context::{Context, PeerNodes},
     timers::Millis,
@@ -73,27 +70,35 @@ impl Laggards {
             members.iter().filter(|it| *it != of && (*it == core.state.id || keeps_up(*it)));
         Margin::new(healthy.count(), core.quorum())
     }
+
+    /// Whether the log of `member` is far behind, and the others are a quorum.
+    pub(super) fn is_dispensable(
+        &self,
+        nodes: &PeerNodes,
+        core: &Core,
+        peers: &Peers,
+        member: NodeId,
+    ) -> bool {
+        self.all.contains_key(&member)
+            && peers.standings.get(&member).is_some_and(|it| it.last < self.settled)
+            && self.margin(nodes, core, member).has_quorum()
+    }
 }
 
 impl Replica {
-    /// Whether the log of `member` is far behind, and the others are a quorum.
-    pub(super) fn is_dispensable(&self, ctx: &Context, member: NodeId) -> bool {
-        let Self { core, laggards, peers, .. } = self;
-        laggards.all.contains_key(&member)
-            && peers.standings.get(&member).is_some_and(|it| it.last < laggards.settled)
-            && laggards.margin(&ctx.peers, core, member).has_quorum()
-    }
-
     /// Retains the log for the laggards, and reports their progress.
     pub(super) fn track_laggards(&mut self, ctx: &mut Context) {
         let Self { core, laggards, log, checkpoints, epoch, .. } = self;
-        if ctx.now.since(laggards.recent.1) >= timeout_ms(ctx) / 2 {
+        if ctx.now.since(laggards.recent.1) >= ctx.election_ms() / 2 {
             (laggards.settled, laggards.recent) = (laggards.recent.0, (core.committed(), ctx.now));
         }
         let nodes = || core.others().chain(core.learners.iter().copied());
         laggards.all.retain(|node, it| {
-            let grace =
-                grace_ms(timeout_ms(ctx), ctx.peers.links.contains(node), it.heard.since(it.since));
+            let grace = grace_ms(
+                ctx.election_ms(),
+                ctx.peers.links.contains(node),
+                it.heard.since(it.since),
+            );
             ctx.now.since(it.heard) < grace && nodes().any(|it| it == *node)
         });
         let needs = |it: &Laggard| it.committed.max(it.checkpoint);

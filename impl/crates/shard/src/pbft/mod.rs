@@ -10,12 +10,10 @@
 //! Unsigned frames (fetches, status messages) change nothing but what is sent to whom.
 
 mod apply;
-pub mod batch;
 mod batcher;
 mod bundles;
 mod catch_up;
 pub mod chain;
-pub mod check;
 mod checkpoints;
 mod clients;
 mod core;
@@ -36,7 +34,6 @@ mod record;
 mod reminders;
 pub mod restored;
 mod send;
-pub mod signer;
 mod slow_primary;
 mod sources;
 mod state_sender;
@@ -48,18 +45,22 @@ mod time;
 mod view_change_timer;
 mod votes;
 
+pub use crate::signing::{batch, check, signer};
+
 /// Alias of [`signer`].
 pub mod seal {
-    pub use super::signer::{Signer as Seal, Statement};
+    pub use crate::signing::signer::{Signer as Seal, Statement};
 }
 
 use self::{
     core::Core,
     epochs::{EpochState, Membership},
     log::Log,
-    signer::Statement,
 };
-use crate::{condition::Lag, context::Context, intake::Intake, progress::Progress, slot::Opening};
+use crate::{
+    context::Context, halt::NotStarted, intake::Intake, lag::Lag, member::Opening,
+    progress::Progress, signing::signer::Statement,
+};
 use roadstead_applier::{GroupKey, StateEpoch};
 use roadstead_base::epochs::Epoch;
 use roadstead_spec::{
@@ -80,7 +81,7 @@ const OPEN_BATCHES_MAX: u16 = 8;
 
 /// This node's member of a running PBFT group.
 pub(crate) struct Replica {
-    core: Core,
+    pub(crate) core: Core,
     outbox: Outbox<Message>,
     log: Log,
     apply: Progress,
@@ -112,13 +113,10 @@ impl Replica {
         key: GroupKey,
         opening: Opening,
         applied: EntryId,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NotStarted> {
         let Opening { recovered, size, classifier, estimator, epoch } = opening;
         let (node, group, hard) = (ctx.options.node, record.group, recovered.hard);
-        let keys = ctx.options.keys.as_ref().ok_or(
-            "this node has no key, and a pbft group needs one: run `roadstead keys new n1.key`, \
-             and write `key = \"n1.key\"` into the configuration (library: `NodeOptions::keys`)",
-        )?;
+        let keys = ctx.options.keys.as_ref().ok_or(NotStarted::NoKey)?;
         let new_salt = (hard != HardState::new(hard.term, hard.vote)).then_some(ctx.salt);
         let membership =
             Membership::recover(recovered.kept.members.as_deref(), keys, record, new_salt)?;
@@ -138,7 +136,7 @@ impl Replica {
             learners: Vec::new(),
             timed: classifier.timed,
         };
-        core.trace(ctx, || PbftFact::Recovered {
+        core.trace(&mut ctx.records, || PbftFact::Recovered {
             params: Box::new(core.params.clone()),
             state: Box::new(core.state.clone()),
             applied,
@@ -165,7 +163,7 @@ impl Replica {
             genesis: record.genesis.clone(),
             broken: None,
         };
-        replica.trace_entered(ctx);
+        replica.reconfiguration().trace_entered(ctx);
         if new_salt.is_some() {
             replica.give_up_key(ctx);
         }
@@ -196,11 +194,11 @@ impl Replica {
         let state = &self.core.state;
         if !state.hard.entered {
             // It stopped during a view change, and not everybody may have its VIEW-CHANGE.
-            let (view, lock) = (state.hard.view, Paper::reports(state));
-            self.send(ctx, state.id, Message::ViewChange { view, lock }, &[]);
+            let (own, view, lock) = (state.id, state.hard.view, Paper::reports(state));
+            self.sending().send(ctx, own, Message::ViewChange { view, lock }, &[]);
         }
         self.start_handover(ctx);
-        if let Some(why) = self.without_seat().filter(|_| self.core.is_member()) {
+        if let Some(why) = self.reconfiguration().without_seat().filter(|_| self.core.is_member()) {
             roadstead_base::group_warn!(group = %self.core.group, "{why}");
         }
     }
@@ -226,12 +224,12 @@ fn stored(params: &Params, hard: Hard) -> HardState {
     HardState::new(hard.view, hard.entered.then(|| Paper::primary(params, hard.view)))
 }
 
-fn params(members: &Roster) -> Result<Params, String> {
+fn params(members: &Roster) -> Result<Params, NotStarted> {
     let limits = Limits { open_batches_max: OPEN_BATCHES_MAX };
-    Params::new(&members.nodes(), limits).map_err(|error| error.to_string())
+    Params::new(&members.nodes(), limits).map_err(Into::into)
 }
 
-fn recover(node: NodeId, stored: HardState, log: &Log, of: &Epoch) -> Result<State, String> {
+fn recover(node: NodeId, stored: HardState, log: &Log, of: &Epoch) -> Result<State, NotStarted> {
     let (lock, committed, last) = (log.record.lock, log.chain.committed(), log.chain.last());
     if (stored.term, last, of.number) == (Term(0), Position::default(), 0) {
         return Ok(pbft::found(node));
@@ -241,5 +239,5 @@ fn recover(node: NodeId, stored: HardState, log: &Log, of: &Epoch) -> Result<Sta
     let ends = if last == committed { Vec::new() } else { vec![last] };
     let state =
         pbft::recover(node, hard, pbft::Log::new(committed, ends), log.chain.committed_view());
-    state.map_err(|error| error.to_string())
+    state.map_err(Into::into)
 }

@@ -3,9 +3,7 @@
 
 use super::{
     Replica,
-    batch::{is_without_commands, unpack},
     chain::Chain,
-    check::{Check, Checked},
     checkpoints::Proof,
     core::Core,
     read_index,
@@ -16,11 +14,18 @@ use super::{
     time,
     votes::Votes,
 };
-use crate::context::Context;
+use crate::{
+    context::Context,
+    signing::{
+        batch::{is_without_commands, unpack},
+        check::{Check, Checked},
+    },
+};
 use bytes::Bytes;
 use roadstead_applier::{Chunk, TransferId};
 use roadstead_spec::{
     NodeId,
+    outbox::Outbox,
     pbft::{
         Certificate, Event, Message, Paper, Phase, Rules, Stage, View, Vote, epoch, time::Duty,
     },
@@ -71,7 +76,7 @@ impl Replica {
             PbftBody::Requests(_) if !core.has_seat() => {}
             PbftBody::Signed { signed, entries } => {
                 let (packed, frame_bytes) = (frame.slice_ref(entries), frame.len());
-                let check = Check { from, packed, frame_bytes, ..Check::of(core, signed) };
+                let check = Check { from, packed, frame_bytes, ..core.check(signed) };
                 self.on_message(ctx, check);
             }
             PbftBody::Requests(packed) => {
@@ -130,7 +135,7 @@ impl Replica {
                 );
             }
             PbftBody::Transfer { view, target, signature } => {
-                self.on_transfer(ctx, view, target, signature);
+                self.transferring().on_transfer(ctx, view, target, signature);
             }
             PbftBody::Standing(standing) => self.on_standing(ctx, from, standing),
             PbftBody::Fetch(fetch) => {
@@ -196,9 +201,10 @@ impl Replica {
     pub(super) fn poll_deferred(&mut self, ctx: &mut Context) -> Option<Check> {
         let is_urgent = self.awaits_commit();
         loop {
-            let signed = self.epoch.deferred.poll(ctx, &self.core, is_urgent)?;
+            let signed =
+                self.epoch.deferred.poll(ctx.now, &mut ctx.timers, &self.core, is_urgent)?;
             if self.is_relevant(ctx, &signed) {
-                return Some(Check::of(&self.core, signed));
+                return Some(self.core.check(signed));
             }
         }
     }
@@ -222,17 +228,7 @@ impl Replica {
             ctx.quotas.backlog == Backlog::Full || (has_commands && ctx.space.room() == Room::Full);
         let has_room = !is_full && !self.outbox.is_congested() && self.log.is_open();
         is_relevant(&self.core, &self.epoch.votes, signed, has_room)
-            && !self.is_surplus(&signed.message)
-    }
-
-    /// Whether this is a PREPARE for a quorum that this member's own will complete. That one only
-    /// waits for the batch to become durable, which the lock would have to wait for in any case.
-    fn is_surplus(&self, message: &Message) -> bool {
-        let Message::Prepare { at, .. } = *message else { return false };
-        let (own, votes) = (self.core.state.id, self.core.state.votes.iter());
-        let others = votes.filter(|it| it.by != own && (it.stage, it.at) == (Stage::Prepare, at));
-        others.count() + 1 >= self.core.quorum()
-            && self.outbox.waiting_sends().any(|(_, to, held)| to == own && held == message)
+            && !is_surplus(&self.core, &self.outbox, &signed.message)
     }
 
     /// Steps a relevant message, unless its check has failed.
@@ -291,7 +287,7 @@ impl Replica {
         }
         if !own.entered && standing.view < own.view {
             // If its complaint was lost, this member has left that view alone.
-            self.send(ctx, from, Message::Complaint { view: standing.view }, &[]);
+            self.sending().send(ctx, from, Message::Complaint { view: standing.view }, &[]);
         }
         if let Some(signed) = self.epoch.sender.view_proof(&self.core, &self.epoch.votes) {
             forward(ctx, &self.core, from, signed);
@@ -336,6 +332,16 @@ fn is_relevant(core: &Core, votes: &Votes, signed: &Signed, has_room: bool) -> b
         }
         Message::NewView { view, .. } => by == Paper::primary(params, view) && is_ahead(view),
     }
+}
+
+/// Whether this is a PREPARE for a quorum that this member's own will complete. That one only
+/// waits for the batch to become durable, which the lock would have to wait for in any case.
+fn is_surplus(core: &Core, outbox: &Outbox<Message>, message: &Message) -> bool {
+    let Message::Prepare { at, .. } = *message else { return false };
+    let (own, votes) = (core.state.id, core.state.votes.iter());
+    let others = votes.filter(|it| it.by != own && (it.stage, it.at) == (Stage::Prepare, at));
+    others.count() + 1 >= core.quorum()
+        && outbox.waiting_sends().any(|(_, to, held)| to == own && held == message)
 }
 
 /// What a message adds to the log; `None` if it is a proposal of other entries than these.

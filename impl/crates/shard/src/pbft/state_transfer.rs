@@ -6,13 +6,11 @@
 //! it beside the data in use, and discards it if it has another digest. So a faulty sender costs one
 //! transfer. This is the receiver's side; [`super::state_sender`] is the other.
 
-use super::{
-    chain::Chain,
-    checkpoints::Proof,
-    core::{Core, timeout_ms},
-    signer::Statement,
+use super::{chain::Chain, checkpoints::Proof, core::Core};
+use crate::{
+    context::Context, io::Outputs, signing::signer::Statement, timers::Millis,
+    transfers::stream::PROBE,
 };
-use crate::{context::Context, timers::Millis, transfers::stream::PROBE};
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
 use roadstead_base::env::batch_size;
 use roadstead_spec::{
@@ -50,12 +48,12 @@ impl Snapshot {
         snapshot
     }
 
-    pub(super) fn read(self, ctx: &mut Context, core: &Core, sequence: u64) {
-        ctx.out.job(core.key, Work::SnapshotRead { transfer: self.id(core), sequence });
+    pub(super) fn read(self, out: &mut Outputs, core: &Core, sequence: u64) {
+        out.job(core.key, Work::SnapshotRead { transfer: self.id(core), sequence });
     }
 
-    pub(super) fn close(self, ctx: &mut Context, core: &Core) {
-        ctx.out.job(core.key, Work::SnapshotClose { transfer: self.id(core) });
+    pub(super) fn close(self, out: &mut Outputs, core: &Core) {
+        out.job(core.key, Work::SnapshotClose { transfer: self.id(core) });
     }
 
     pub(super) fn id(self, core: &Core) -> TransferId {
@@ -126,7 +124,7 @@ impl StateReceiver {
     }
 
     pub(super) fn tick(&mut self, ctx: &mut Context, core: &Core, needs_state: bool) {
-        let (now, timeout) = (ctx.now, timeout_ms(ctx));
+        let (now, timeout) = (ctx.now, ctx.election_ms());
         let pulling = self.incoming.as_ref().filter(|it| it.staged.is_none());
         if let Some(it) = pulling.filter(|_| now.since(self.announced) >= timeout) {
             self.announced = now;
@@ -135,7 +133,7 @@ impl StateReceiver {
         match pulling {
             Some(it) if ctx.is_overdue(it.heard, 0, self.timeouts) => {
                 self.timeouts = (self.timeouts + 1).min(DOUBLINGS_MAX);
-                self.abort(ctx, core);
+                self.abort(&mut ctx.out, core);
             }
             // The last request may have been lost.
             Some(it) if now.since(it.heard.max(self.asked)) >= timeout => {
@@ -156,9 +154,9 @@ impl StateReceiver {
     }
 
     /// Discards the incoming state, if there is one.
-    pub(super) fn abort(&mut self, ctx: &mut Context, core: &Core) {
+    pub(super) fn abort(&mut self, out: &mut Outputs, core: &Core) {
         if let Some(Incoming { staging, .. }) = self.incoming.take() {
-            ctx.out.job(core.key, Work::StageAbort { transfer: staging });
+            out.job(core.key, Work::StageAbort { transfer: staging });
         }
     }
 
@@ -220,7 +218,7 @@ impl StateReceiver {
             }
             return ctx.out.job(core.key, Work::StageChunk { transfer: it.staging, chunk });
         }
-        self.abort(ctx, core);
+        self.abort(&mut ctx.out, core);
         roadstead_base::group_warn!(
             group = %core.group,
             member = %id.sender,

@@ -9,12 +9,18 @@ mod states;
 mod timers;
 
 use super::{
-    batch::{batch, bundle, check_bundle, checkpoint, is_batch, unpack, whole},
     bundles::{PendingBundle, PendingBundles, Waiter},
-    signer::{Signer, Statement},
-    votes::{Votes, is_proved},
+    votes::Votes,
 };
-use crate::{io::ReplyTo, timers::Millis};
+use crate::{
+    io::ReplyTo,
+    signing::{
+        batch::{batch, bundle, check_bundle, checkpoint, is_batch, unpack, whole},
+        check::is_proved,
+        signer::{Signer, Statement},
+    },
+    timers::Millis,
+};
 use bytes::Bytes;
 use roadstead_base::keys::{Keyring, SecretKey};
 use roadstead_spec::{
@@ -296,10 +302,7 @@ fn the_records_of_a_member_are_part_of_the_format() {
         ..Record::default()
     };
     for prefix in [&[][..], &[0xff; 11]] {
-        assert_eq!(
-            Record::from_bytes(&[prefix, &record.to_bytes()].concat()).as_ref(),
-            Ok(&record)
-        );
+        assert_eq!(Record::from_bytes(&[prefix, &record.to_bytes()].concat()).unwrap(), record);
     }
     let seats = Vec::from_iter((1..=4).flat_map(|node| [node; 33]));
     let founding = [&[1, 14, 1, 1, 2][..], b"kv", &[0; 32], &[4], &seats].concat();

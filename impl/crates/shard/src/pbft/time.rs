@@ -4,12 +4,12 @@
 //! members whose own timers have run out. Backups say so in *confirmations*: bundles with the
 //! number 0, which the primary puts into the same batch, and which no state machine executes.
 
-use super::{
-    batch::{bundle, bundles, bytes_of, check_bundle, header, pack},
-    batcher::BundleId,
-    core::Core,
+use super::{batcher::BundleId, core::Core};
+use crate::{
+    context::Context,
+    signing::batch::{bundle, bundles, bytes_of, check_bundle, header, pack},
+    timers::Millis,
 };
-use crate::{context::Context, timers::Millis};
 use bytes::Bytes;
 use roadstead_base::state_machine::{Expiry, Timed};
 use roadstead_spec::{
@@ -141,9 +141,9 @@ impl Expiries {
     }
 
     /// The next command for what is confirmed, and the confirmations that must go with it.
-    pub(super) fn poll(&mut self, ctx: &Context, core: &Core) -> Option<(Bytes, Vec<Entry>)> {
-        self.own.retain(|(since, it)| !it.is_empty() && ctx.now.since(*since) < RETRY_MS);
-        self.confirmations.retain(|it| ctx.now.since(it.since) < 2 * RETRY_MS);
+    pub(super) fn poll(&mut self, now: Millis, core: &Core) -> Option<(Bytes, Vec<Entry>)> {
+        self.own.retain(|(since, it)| !it.is_empty() && now.since(*since) < RETRY_MS);
+        self.confirmations.retain(|it| now.since(it.since) < 2 * RETRY_MS);
         let Timed { expire, .. } = core.timed.filter(|_| !self.own.is_empty())?;
         let members = core.params.members().len();
         self.own.iter_mut().find_map(|(_, own)| {

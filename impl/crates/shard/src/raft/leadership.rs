@@ -10,199 +10,25 @@
 
 use super::{Replica, core::Core};
 use crate::{
-    LOOKS_MAX, Shard,
-    context::{Context, encoded},
-    slot::Running,
-    timers::Millis,
+    context::Context,
+    leadership::NotPassedOn,
+    outgoing::{Outgoing, encoded},
 };
 use roadstead_spec::{
-    GroupId, NodeId,
+    NodeId,
     balance::preference,
     priority::{Candidate, successor},
     raft::{Event, Flow},
     wire::{ExtendedHeader, Lane, body::NotTaken},
 };
-use roadstead_store::prefix::Local;
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::cmp::Reverse;
 
 /// Entries that a transfer target may lack: the group accepts no writes until it has them.
 const LAG_MAX: u64 = 1_000;
-/// A node that is stopping is no target for so long. By then its connections are gone.
-const DECLINED_MS: u64 = 5_000;
-/// A node that has come back leads again after this long: it may be restarted once more.
-const SETTLED_MS: u64 = 30_000;
-/// Transfers to one preferred leader that begin with one tick.
-const REBALANCED_MAX: usize = 10;
-
-/// What a node knows of its peers as transfer targets.
-#[derive(Debug, Default)]
-pub(crate) struct TransferTargets {
-    /// Those that are stopping, and until when that is assumed.
-    stopping: BTreeMap<NodeId, Millis>,
-    /// Those that have come back and have not got their groups yet.
-    back: BTreeMap<NodeId, Back>,
-    /// When each has connected last.
-    connected: BTreeMap<NodeId, Millis>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Back {
-    connected: Millis,
-    /// The groups before this place were offered to it.
-    next_place: usize,
-}
-
-impl TransferTargets {
-    /// A node that `leads` nothing yet has nothing to give back: the peer takes part in all
-    /// elections from now on. So no leader moves in a cluster whose nodes have started together.
-    pub(crate) fn up(&mut self, now: Millis, peer: NodeId, leads: bool) {
-        if leads {
-            self.back.insert(peer, Back { connected: now, next_place: 0 });
-        }
-        self.stopping.remove(&peer);
-        self.connected.insert(peer, now);
-    }
-
-    pub(super) fn connected_at(&self, peer: NodeId) -> Millis {
-        self.connected.get(&peer).copied().unwrap_or_default()
-    }
-
-    pub(crate) fn down(&mut self, peer: NodeId) {
-        self.back.remove(&peer);
-    }
-
-    /// A peer has refused to take over.
-    pub(super) fn declined(&mut self, now: Millis, peer: NodeId) {
-        self.stopping.insert(peer, now.plus(DECLINED_MS));
-    }
-
-    fn stops(&self, now: Millis, peer: NodeId) -> bool {
-        self.stopping.get(&peer).is_some_and(|until| *until > now)
-    }
-
-    /// Those that have been there for long enough to lead again.
-    fn settled(&self, now: Millis) -> Vec<(NodeId, Back)> {
-        let all = self.back.iter().map(|(peer, back)| (*peer, *back));
-        all.filter(|(_, back)| now.since(back.connected) >= SETTLED_MS).collect()
-    }
-}
-
-/// Why leadership is not transferred.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotPassedOn {
-    /// This node is not the leader.
-    #[error(
-        "this node does not lead the group; {}",
-        leader.map_or("no leader is known, try again".into(), |id| format!("send the request to node {id}"))
-    )]
-    NotLeader {
-        /// The leader, if known.
-        leader: Option<NodeId>,
-    },
-    /// The group uses PBFT, which has no leader priorities.
-    #[error(
-        "a pbft group has no priorities; move its primary (leader) with `roadstead group lead \
-         GROUP --to NODE` (library: `Handle::lead`)"
-    )]
-    TakeTurns,
-    /// The target is not a voter in the group, or has priority 0.
-    #[error(
-        "node {0} cannot become leader: it is not a voting member of the group, or has priority 0"
-    )]
-    NoMember(NodeId),
-    /// The node is not connected.
-    #[error(
-        "node {0} is not connected to the leader; start it or, if it is the transfer's target, \
-         choose another member"
-    )]
-    Away(NodeId),
-    /// The node speaks only NuRaft's header, which has no leadership transfer.
-    #[error(
-        "node {0} speaks only the legacy header, which has no leadership transfer; set `header = \
-         \"auto\"` on it and on the leader"
-    )]
-    TooOld(NodeId),
-    /// The node is shutting down, or its disk is slow or full.
-    #[error("node {0} is stopping, or its disk is slow or full; choose another member")]
-    Stops(NodeId),
-    /// Another transfer is in progress, or the leader has not committed its first entry. PBFT also
-    /// limits the rate of transfers, and requires that the target has caught up.
-    #[error(
-        "the leader was just elected, or a leadership transfer is already in progress; try again \
-         in a second (in a pbft group, the transfer target must also have caught up, no \
-         checkpoint may be overdue, and transfers are rate-limited: after 5 in a row, at most one \
-         per 60 election timeouts)"
-    )]
-    TooEarly,
-    /// The transfer target did not take over in time.
-    #[error(
-        "node {0} did not become leader within an election timeout; `roadstead status` shows \
-         whether it is lagging"
-    )]
-    GivenUp(NodeId),
-}
-
-impl Shard {
-    /// Gives peers that have come back the groups that they should lead. This happens once per
-    /// return, so it does not undo an operator's transfer before the next one.
-    pub(crate) fn rebalance_leaders(&mut self) {
-        self.tick_priorities();
-        self.report_links();
-        if self.ctx.leadership.is_stopping {
-            return;
-        }
-        for (peer, back) in self.ctx.leadership.targets.settled(self.ctx.now) {
-            let (mut places, mut begun) = (self.places_from(back.next_place, LOOKS_MAX).0, 0);
-            while begun < REBALANCED_MAX
-                && let Some(place) = places.next()
-            {
-                self.with_raft(Local(place as u32), |replica, ctx| {
-                    begun += usize::from(replica.hand_back(ctx, peer));
-                });
-            }
-            if places.start < self.slots.len() {
-                self.ctx
-                    .leadership
-                    .targets
-                    .back
-                    .insert(peer, Back { next_place: places.start, ..back });
-            } else {
-                self.ctx.leadership.targets.back.remove(&peer);
-            }
-        }
-    }
-
-    /// Has another member lead a group that this node leads. It has begun when this returns; the
-    /// group's status tells who leads.
-    ///
-    /// # Errors
-    /// When it cannot begin.
-    pub fn pass_on(&mut self, now: Millis, group: GroupId, to: NodeId) -> Result<(), NotPassedOn> {
-        self.ctx.now = now;
-        let mut result = Err(NotPassedOn::NotLeader { leader: None });
-        if let Ok(&local) = self.registry.route_any(group, now.0) {
-            self.with_running(local, |running, ctx| {
-                result = match running {
-                    Running::Raft(replica) => replica.pass_on(ctx, to),
-                    Running::Pbft(replica) => replica.pass_on(ctx, to),
-                };
-            });
-        }
-        result
-    }
-
-    /// Starts the first election of a new Raft group, without waiting for a timeout.
-    pub fn start_first_election(&mut self, now: Millis, group: GroupId) {
-        self.ctx.now = now;
-        if let Ok(&local) = self.registry.route_any(group, now.0) {
-            self.with_raft(local, |replica, ctx| replica.election.skip_first(ctx, &replica.core));
-        }
-    }
-}
 
 impl Replica {
     /// Transfers to a peer that has come back, if it should lead. Returns whether that has begun.
-    pub(super) fn hand_back(&mut self, ctx: &mut Context, peer: NodeId) -> bool {
+    pub(crate) fn hand_back(&mut self, ctx: &mut Context, peer: NodeId) -> bool {
         let is_due = self.preference.may_yield(ctx.now) && preferred(ctx, &self.core) == Some(peer);
         if is_due {
             self.step(ctx, transfer(&self.core, peer));
@@ -210,7 +36,12 @@ impl Replica {
         is_due
     }
 
-    fn pass_on(&mut self, ctx: &mut Context, to: NodeId) -> Result<(), NotPassedOn> {
+    /// See [`crate::Shard::start_first_election`].
+    pub(crate) fn start_first_election(&mut self, ctx: &mut Context) {
+        self.election.skip_first(ctx.now, &mut ctx.timers, &self.core);
+    }
+
+    pub(crate) fn pass_on(&mut self, ctx: &mut Context, to: NodeId) -> Result<(), NotPassedOn> {
         let Some(event) = transfer_to(ctx, &self.core, to)? else { return Ok(()) };
         self.step(ctx, event);
         let target = self.core.state.as_leader().and_then(|leader| leader.heir);
@@ -310,9 +141,9 @@ pub(super) fn declines(ctx: &Context, core: &Core) -> bool {
 }
 
 /// Answers a TimeoutNow that this member [`declines`]. To the core the message is lost.
-pub(super) fn decline(ctx: &mut Context, core: &Core, leader: NodeId, header: &ExtendedHeader) {
+pub(super) fn decline(frames: &mut Outgoing, core: &Core, leader: NodeId, header: &ExtendedHeader) {
     let answer = NotTaken { refused: header.message_type, index: header.index };
-    encoded(answer.encode_busy(&core.route(leader), ctx.frames.to(leader, Lane::Control)));
+    encoded(answer.encode_busy(&core.route(leader), frames.to(leader, Lane::Control)));
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@
 
 use super::core::Core;
 use crate::{
-    context::{Context, PeerNodes, encoded},
+    context::{Context, PeerNodes},
     intake::Intake,
     io::{Lifecycle, ReplyTo},
     timers::Millis,
@@ -20,8 +20,8 @@ use roadstead_spec::{
     invitation::{self, Referral, Sender},
     raft::{Event, Goal, Message, Paper, Params, Part, Role, Roster, Rules, State, Unchanged},
     wire::{
-        Lane, StoreId,
-        body::{Invitation, Members, Route},
+        StoreId,
+        body::{Invitation, Members},
     },
 };
 use roadstead_store::GroupRecord;
@@ -29,11 +29,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Election timeouts before each invitation to a founder, whose operator may be adding the group.
 const FOUNDER_TIMEOUTS: u64 = 5;
-
-/// Why a group stops that was recovered without this node.
-pub(crate) const SUPERSEDED: &str = "the group lost its quorum, and was recovered without this member; `roadstead group members \
-     ID add NODE` replaces this stale replica with the group's data, and `roadstead group remove \
-     ID --only-on NODE` deletes it";
 
 /// Why a membership change did not complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -95,19 +90,6 @@ struct Removed {
     successor: Option<NodeId>,
 }
 
-impl Context {
-    pub(crate) fn send_members(&mut self, route: &Route, message: &Members) {
-        let lane = match message {
-            Members::Invite(invitation) => Lane::of_bytes(invitation.genesis.len()),
-            Members::InviteToEpoch(_) => Lane::Bulk,
-            _ => Lane::Control,
-        };
-        if self.peers.links.contains(&route.to) {
-            encoded(message.encode(route, self.frames.to(route.to, lane)));
-        }
-    }
-}
-
 /// What a member knows about the others beyond the configuration, and whether it was removed.
 #[derive(Debug, Default)]
 pub(crate) struct Membership {
@@ -166,9 +148,9 @@ impl Membership {
 
     /// Whether this member exchanges messages with a peer. A removed member has no more to lose
     /// than a node that is invited, so it hears whichever leader adds it again.
-    pub(super) fn talks_to(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
-        is_compatible(ctx, core, peer)
-            && (self.trusts(ctx, core, peer) || self.is_removed() || self.has_left)
+    pub(super) fn talks_to(&self, peers: &PeerNodes, core: &Core, peer: NodeId) -> bool {
+        is_compatible(peers, core, peer)
+            && (self.trusts(peers, core, peer) || self.is_removed() || self.has_left)
     }
 
     /// The same for one message of the core, in either direction.
@@ -179,12 +161,12 @@ impl Membership {
         peer: NodeId,
         message: &Message,
     ) -> bool {
-        self.talks_to(ctx, core, peer)
-            || (!invitation::needs_trust(message) && is_compatible(ctx, core, peer))
+        self.talks_to(&ctx.peers, core, peer)
+            || (!invitation::needs_trust(message) && is_compatible(&ctx.peers, core, peer))
     }
 
-    fn trusts(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
-        self.referral.trusts(&core.params, &core.state, sender(&ctx.peers, peer))
+    fn trusts(&self, peers: &PeerNodes, core: &Core, peer: NodeId) -> bool {
+        self.referral.trusts(&core.params, &core.state, sender(peers, peer))
     }
 
     /// Such nodes that this member needs to reach. Its log may not name all of them yet.
@@ -198,8 +180,14 @@ impl Membership {
     }
 
     /// `from` says whom it follows.
-    pub(super) fn on_leader(&mut self, ctx: &Context, core: &Core, from: NodeId, leader: NodeId) {
-        self.referral.receive(&core.params, &core.state, sender(&ctx.peers, from), leader);
+    pub(super) fn on_leader(
+        &mut self,
+        peers: &PeerNodes,
+        core: &Core,
+        from: NodeId,
+        leader: NodeId,
+    ) {
+        self.referral.receive(&core.params, &core.state, sender(peers, from), leader);
     }
 
     /// Asks for a change: a leader returns the event that begins it, a follower sends it there.
@@ -301,7 +289,7 @@ impl Membership {
         }
         self.mark_present(from);
         match message {
-            Message::AppendEntries { .. } if self.trusts(ctx, core, from) => {
+            Message::AppendEntries { .. } if self.trusts(&ctx.peers, core, from) => {
                 self.removed.take_if(|it| invitation::is_added_again(it.at, message));
                 // If the message is only late, the next timeout sets this again.
                 self.has_left = false;
@@ -412,8 +400,8 @@ pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId, ou
 }
 
 /// Whether a peer's header can carry the group's log.
-fn is_compatible(ctx: &Context, core: &Core, peer: NodeId) -> bool {
-    core.has_founders() || !ctx.peers.legacy.speaks_legacy(peer)
+fn is_compatible(peers: &PeerNodes, core: &Core, peer: NodeId) -> bool {
+    core.has_founders() || !peers.legacy.speaks_legacy(peer)
 }
 
 /// [`invitation::removal`] or [`invitation::absence`].

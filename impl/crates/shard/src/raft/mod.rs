@@ -15,6 +15,7 @@ pub(crate) mod election;
 pub(crate) mod forced;
 mod histories;
 pub(crate) mod leadership;
+pub(crate) mod legacy;
 mod log;
 mod member;
 pub(crate) mod membership;
@@ -38,8 +39,14 @@ mod tests;
 
 use self::core::Core;
 use crate::{
-    condition::Lag, context::Context, intake::Intake, member::Member, progress::Progress,
-    slot::Opening, timers::Millis,
+    context::{Context, PeerNodes},
+    halt::{Halt, NotStarted},
+    intake::Intake,
+    lag::Lag,
+    member::{Member, Opening},
+    options::ShardOptions,
+    progress::Progress,
+    timers::Millis,
 };
 use admission::Admission;
 use apply::Applying;
@@ -59,7 +66,7 @@ use roadstead_spec::{
     outbox::Outbox,
     raft::{self, Event, LogShape, Params, Unchanged},
 };
-use roadstead_store::{GroupRecord, Kept, OpenedGroup, RESET, Recovered, Write};
+use roadstead_store::{GroupRecord, Kept, OpenedGroup, Recovered, Write};
 use slow_leader::SlowLeader;
 use snapshot_receiver::SnapshotReceiver;
 use snapshot_sender::SnapshotSender;
@@ -94,7 +101,7 @@ pub(crate) struct Replica {
     /// Since when the disk owes an answer.
     waits_for_disk: Option<Millis>,
     /// Why the group must stop. The shard looks after each call.
-    pub(crate) broken: Option<crate::slot::Halt>,
+    pub(crate) broken: Option<Halt>,
 }
 
 impl Replica {
@@ -105,13 +112,13 @@ impl Replica {
         key: GroupKey,
         opening: Opening,
         applied: EntryId,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NotStarted> {
         let Opening { recovered, size, epoch, classifier, estimator } = opening;
         let Recovered { hard, base, runs, last, configs, history, .. } = recovered;
-        let params = params(ctx, &record.members)?;
-        let log = LogShape::from_runs(base, runs, last).map_err(|error| error.to_string())?;
-        let state = raft::recover(ctx.options.node, hard, log.with_configs(configs), applied.index)
-            .map_err(|error| format!("{error}; to repair it, {RESET}"))?;
+        let params = params(&ctx.options, &record.members)?;
+        let log = LogShape::from_runs(base, runs, last)?;
+        let state =
+            raft::recover(ctx.options.node, hard, log.with_configs(configs), applied.index)?;
         let is_alone = params.config(&state.log).voters().eq([state.id]);
         let mut replica = Self {
             outbox: Outbox::new(applied.index),
@@ -138,7 +145,7 @@ impl Replica {
             reader: None,
             waits_for_disk: None,
             broken: None,
-            core: Core::new(ctx, record.group, key, params, state),
+            core: Core::new(&mut ctx.records, record.group, key, params, state),
         };
         replica.election.reset(ctx, &replica.core);
         if matches!(replica.core.state.role, raft::Role::Recovering(_)) {
@@ -151,16 +158,15 @@ impl Replica {
         Ok(replica)
     }
 
-    /// See [`crate::Shard::alone`].
+    /// See [`crate::Reporter::alone`].
     pub(crate) fn alone(
         &self,
-        ctx: &Context,
+        peers: &PeerNodes,
         record: &GroupRecord,
         command: Option<bytes::Bytes>,
     ) -> Result<(Write, OpenedGroup), NotChanged> {
         let core = &self.core;
-        let has_quorum =
-            core.config().is_quorum(|id| self.membership.runs_at(&ctx.peers, core, id));
+        let has_quorum = core.config().is_quorum(|id| self.membership.runs_at(peers, core, id));
         if has_quorum && self.histories.disputed_by(core).is_none() {
             return Err(NotChanged::HasQuorum);
         }
@@ -214,8 +220,8 @@ impl Replica {
     }
 }
 
-fn params(ctx: &Context, members: &[NodeId]) -> Result<Params, String> {
-    let limits = &ctx.options.limits;
+fn params(options: &ShardOptions, members: &[NodeId]) -> Result<Params, NotStarted> {
+    let limits = &options.limits;
     let limits = raft::Limits {
         inflight_messages_max: limits.inflight_messages.try_into().unwrap_or(u16::MAX),
         inflight_entries_max: limits.inflight_entries.try_into().unwrap_or(u32::MAX),
@@ -225,5 +231,5 @@ fn params(ctx: &Context, members: &[NodeId]) -> Result<Params, String> {
         keep_entries_transfer: limits.snapshot_keep_entries,
         reads_max: limits.group_reads.try_into().unwrap_or(u32::MAX),
     };
-    Params::new(members, limits).map_err(|error| error.to_string())
+    Params::new(members, limits).map_err(Into::into)
 }

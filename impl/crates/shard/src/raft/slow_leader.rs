@@ -4,10 +4,7 @@
 
 use super::{Replica, core::Core, leadership};
 use crate::{
-    context::Context,
-    progress::Progress,
-    slowness::{Slowness, Times},
-    timers::Millis,
+    context::Context, disk::Times, progress::Progress, slowness::Slowness, timers::Millis,
 };
 use roadstead_spec::{Index, priority::successor, raft::Event};
 
@@ -53,7 +50,7 @@ impl SlowLeader {
             *if self.oldest.is_none() { &mut self.oldest } else { &mut self.newest } = Some(sample);
         }
         while let Some(durable) = self.oldest.take_if(|it| it.index <= leader.durable) {
-            self.slowness.record(ctx, durable.times(ctx.now));
+            self.slowness.record(&ctx.options, durable.times(ctx.now));
             self.oldest = self.newest.take();
         }
         for sample in self.oldest.iter_mut().chain(&mut self.newest) {

@@ -7,8 +7,8 @@ use super::{
     opening, options,
 };
 use crate::{
-    Input, Lifecycle, LogRead, Millis, Outputs, Shard, ShardOptions,
-    pbft::{check::Check, seal::Seal},
+    Input, Lifecycle, LogRead, Millis, Outputs, Shard, options::ShardOptions, pbft::seal::Seal,
+    signing::check::Check,
 };
 use roadstead_applier::{Applier, Job};
 use roadstead_base::{
@@ -260,5 +260,11 @@ impl Host {
         while let Some(ticket) = self.applier.sync_wanted() {
             self.inbox.push(Input::Done(self.applier.synced(&ticket.sync().unwrap())));
         }
+    }
+}
+
+impl Shard {
+    pub(super) fn is_quiet(&self) -> bool {
+        crate::shutdown::is_quiet(&self.ctx, &self.groups)
     }
 }

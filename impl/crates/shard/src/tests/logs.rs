@@ -1,7 +1,7 @@
 //! Tests that logs stay short, in memory and on disk, and that lagging members catch up.
 
 use super::group::{GROUP, Group, Kind, between, on};
-use crate::{Input, Lifecycle, log_budget::Length};
+use crate::{Input, Lifecycle, member::Length};
 use roadstead_base::{response::Response, settings::Limits};
 use roadstead_spec::wire::Lane;
 
@@ -109,7 +109,7 @@ fn an_operator_has_a_log_compacted(kind: Kind) {
         group.pass(500);
     }
     let host = &group.hosts[&leader];
-    let (_, extent) = host.shard.log_extent(GROUP).unwrap();
+    let (_, extent) = host.shard.reports().log_extent(GROUP).unwrap();
     assert_eq!((extent.first, extent.commit), (extent.last.next(), extent.last));
     assert_eq!(host.lifecycle.last(), Some(&Lifecycle::SnapshotTaken(GROUP, extent.last)));
     group.rests_with(3);

@@ -1,7 +1,7 @@
 //! Tests of priorities: preferred leaders, and voters that do not lead.
 
 use super::group::{GROUP, Group, Kind, between};
-use crate::{Input, NotPassedOn};
+use crate::{Input, leadership::NotPassedOn};
 use roadstead_spec::NodeId;
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ impl Group {
     }
 
     fn elections_of(&self, node: NodeId) -> u64 {
-        self.hosts[&node].shard.counters().elections
+        self.hosts[&node].shard.reports().counters().elections
     }
 }
 

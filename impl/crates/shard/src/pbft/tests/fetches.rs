@@ -6,12 +6,12 @@ use crate::{
     context::Context,
     pbft::{
         Replica,
-        batch::{batch, pack, unpack},
         catch_up::{PART_BYTES, SEGMENT_BYTES},
         fetch_timer::FetchTimer,
         laggards,
         sources::Sources,
     },
+    signing::batch::{batch, pack, unpack},
     tests::parts::{first_time, pbft_replica, receivers, take_frames},
     transfers::Margin,
 };
@@ -210,12 +210,12 @@ fn pongs_distinguish_a_lost_response_from_a_congested_link() {
 #[test]
 fn sources_get_equal_shares_of_time_and_a_failed_one_comes_last() {
     let ((ctx, Replica { core, .. }), mut sources) = (pbft_replica(1), Sources::default());
-    let mut equals = [(); 3].map(|()| sources.choose(&ctx, &core).unwrap().0);
+    let mut equals = [(); 3].map(|()| sources.choose(&ctx.peers, &core).unwrap().0);
     equals.sort_unstable();
     assert_eq!(equals, [2, 3, 4]);
     let mut fetches = [0; 3];
     for _ in 0..32 {
-        let source = sources.choose(&ctx, &core).unwrap();
+        let source = sources.choose(&ctx.peers, &core).unwrap();
         fetches[source.0 as usize - 2] += 1;
         sources.record(source, [10, 20, 100][source.0 as usize - 2], true);
     }
@@ -223,7 +223,7 @@ fn sources_get_equal_shares_of_time_and_a_failed_one_comes_last() {
     for (source, ms, has_succeeded) in [(2, 500, true), (3, 0, false), (4, 0, false)] {
         sources.record(NodeId(source), ms, has_succeeded);
     }
-    assert!((0..3).all(|_| sources.choose(&ctx, &core) == Some(NodeId(2))));
+    assert!((0..3).all(|_| sources.choose(&ctx.peers, &core) == Some(NodeId(2))));
 }
 
 /// A member at 1,000 ms that has committed 50 entries, of which the peer has reported 20.
@@ -287,10 +287,13 @@ fn a_laggard_is_dispensable_while_the_others_are_a_quorum() {
     assert_eq!(margins, [Margin::new(2, 3), Margin::new(3, 3), Margin::LEARNER]);
     for last in [51, 50, 49] {
         replica.peers.standings.insert(PEER, Standing { last: Index(last), ..Standing::default() });
-        assert_eq!(replica.is_dispensable(&ctx, PEER), last == 49);
+        assert_eq!(
+            replica.laggards.is_dispensable(&ctx.peers, &replica.core, &replica.peers, PEER),
+            last == 49
+        );
     }
     ctx.peers.links.remove(&NodeId(2));
-    assert!(!replica.is_dispensable(&ctx, PEER));
+    assert!(!replica.laggards.is_dispensable(&ctx.peers, &replica.core, &replica.peers, PEER));
 }
 
 #[test]
@@ -298,8 +301,8 @@ fn a_proposal_is_neither_sent_nor_retransmitted_to_a_dispensable_laggard() {
     let (mut ctx, mut it) = with_laggard(1);
     it.peers.standings.insert(PEER, Standing { last: Index(49), ..Standing::default() });
     let proposal = Message::PrePrepare { view: it.core.view(), prev: at(50, 1), end: at(51, 1) };
-    (1..=4).for_each(|to| it.send(&mut ctx, NodeId(to), proposal.clone(), &[]));
+    (1..=4).for_each(|to| it.sending().send(&mut ctx, NodeId(to), proposal.clone(), &[]));
     assert_eq!(receivers(&mut ctx, "PrePrepare"), [2, 3]);
-    it.retransmit(&mut ctx);
+    it.sending().retransmit(&mut ctx);
     assert_eq!(receivers(&mut ctx, "PrePrepare"), [2, 3]);
 }

@@ -2,8 +2,9 @@
 
 use super::{at, signed};
 use crate::{
-    Millis, NotPassedOn,
+    Millis,
     intake::machine_request,
+    leadership::NotPassedOn,
     member::Member,
     pbft::{peers::Peers, read_index},
     tests::parts::{pbft_replica, receivers},
@@ -30,7 +31,7 @@ fn only_a_message_that_could_change_something_is_verified() {
     ctx.space.set(ctx.now, Room::Full);
     let state = &mut it.core.state;
     (state.hard.view, state.hard.lock, state.log) = (Term(5), lock, Log::new(at(5, 1), Vec::new()));
-    it.core.step(&mut ctx, Event::Receive { from: NodeId(4), message: prepare(5, 8) });
+    it.core.step(&mut ctx.records, Event::Receive { from: NodeId(4), message: prepare(5, 8) });
     let entered = [
         (3, prepare(5, 8), 1),
         (4, prepare(5, 8), 0),
@@ -108,7 +109,8 @@ fn a_complaint_is_repeated_to_a_member_in_an_older_view_during_a_view_change() {
 
 #[test]
 fn the_status_says_why_there_is_no_leader() {
-    let mut status = crate::tests::parts::shard().status(roadstead_spec::GroupId::DEFAULT).unwrap();
+    let mut status =
+        crate::tests::parts::shard().reports().status(roadstead_spec::GroupId::DEFAULT).unwrap();
     for (absent, is_cut_off, entered, is_unserved, why) in [
         (3, true, true, false, "not reachable: 3, 4"),
         (4, true, true, false, "fewer are responding"),
@@ -152,10 +154,10 @@ fn reads_bypass_the_log_only_if_space_is_short_and_a_quorum_is_connected() {
 fn a_proposal_is_retransmitted_until_it_is_committed() {
     let (mut ctx, mut it) = pbft_replica(1);
     let proposal = Message::PrePrepare { view: it.core.view(), prev: at(4, 1), end: at(5, 1) };
-    it.epoch.sender.sign(&mut ctx, &it.core, &it.log, &it.epoch.votes, proposal);
+    it.epoch.sender.sign(&mut ctx.records, &it.core, &it.log, &it.epoch.votes, proposal);
     for (committed, expected) in [(4, &[2, 3, 4][..]), (5, &[])] {
         it.core.state.log = Log::new(at(committed, 1), Vec::new());
-        it.retransmit(&mut ctx);
+        it.sending().retransmit(&mut ctx);
         assert_eq!(receivers(&mut ctx, "PrePrepare"), expected);
     }
 }

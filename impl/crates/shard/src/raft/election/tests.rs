@@ -1,7 +1,11 @@
 //! Election timeouts and campaign permits.
 
-use super::{CAMPAIGNS_MAX, Campaigns, ElectionTimer, Millis, Term};
-use crate::{raft::Replica, tests::parts::raft_replica};
+use super::{ElectionTimer, Millis, Term};
+use crate::{
+    leadership::{CAMPAIGNS_MAX, Campaigns},
+    raft::Replica,
+    tests::parts::raft_replica,
+};
 
 #[test]
 fn a_campaign_waits_until_a_permit_expires() {
@@ -62,7 +66,7 @@ fn only_a_first_timeout_or_a_backoff_is_cut_short_and_not_while_queued() {
         let mut it = ElectionTimer { deadline, ..ElectionTimer::new(Term(0)) };
         it.end_backoff(&mut ctx, &core);
         assert_eq!(it.deadline <= Millis(2_000), ends);
-        it.skip_first(&mut ctx, &core);
+        it.skip_first(ctx.now, &mut ctx.timers, &core);
         assert_eq!(it.deadline == ctx.now, skips);
     }
 }

@@ -108,7 +108,7 @@ impl Statement {
     }
 
     /// The read index for the request of `reader` with this nonce.
-    pub(super) fn read_index(reader: NodeId, nonce: [u64; 2], index: Index) -> Self {
+    pub(crate) fn read_index(reader: NodeId, nonce: [u64; 2], index: Index) -> Self {
         let (at, mut other) = (Position { index, ..Position::default() }, [0; 32]);
         other[..16].copy_from_slice(nonce.map(u64::to_le_bytes).as_flattened());
         Self { other, ..Self::new(Kind::ReadIndex, reader.0.into(), at) }
@@ -126,6 +126,21 @@ impl Statement {
     }
 }
 
+/// Why the founders of a group cannot sign.
+#[derive(Debug, thiserror::Error)]
+pub enum BadFounders {
+    /// This one has no key.
+    #[error(
+        "member {0} has no key configured; run `roadstead keys show KEY_FILE` on that \
+         node, and add the printed line to that member's [[peer]] in this node's \
+         configuration"
+    )]
+    NoKey(NodeId),
+    /// They are no valid roster.
+    #[error(transparent)]
+    Roster(#[from] BadRoster),
+}
+
 /// A group as it was created, with these keys of its founders.
 ///
 /// # Errors
@@ -134,17 +149,12 @@ pub fn founding(
     cluster: u128,
     record: &GroupRecord,
     key: impl Fn(NodeId) -> Option<PublicKey>,
-) -> Result<Founding, String> {
-    let seat = |&node| match key(node) {
-        Some(key) => Ok(Seat { node, key: *key.as_bytes() }),
-        None => Err(format!(
-            "member {node} has no key configured; run `roadstead keys show KEY_FILE` on that \
-             node, and add the printed line to that member's [[peer]] in this node's \
-             configuration"
-        )),
+) -> Result<Founding, BadFounders> {
+    let seat = |&node| {
+        key(node).map(|key| Seat { node, key: *key.as_bytes() }).ok_or(BadFounders::NoKey(node))
     };
     let seats = record.members.iter().map(seat).collect::<Result<Vec<_>, _>>()?;
-    let founders = seats.try_into().map_err(|bad: BadRoster| bad.to_string())?;
+    let founders = seats.try_into()?;
     let GroupRecord { group, generation, incarnation, .. } = *record;
     let (service, genesis) = (record.service.clone(), Sha256::digest(&record.genesis).into());
     Ok(Founding { cluster, group, generation, incarnation, service, genesis, founders })
@@ -178,7 +188,7 @@ pub struct Signer {
     /// reject each other's signatures.
     genesis: [u8; 32],
     /// The log with which the epoch begins. A lock on it needs no signatures.
-    pub(super) base: Position,
+    pub(crate) base: Position,
 }
 
 impl Signer {
@@ -186,12 +196,16 @@ impl Signer {
     ///
     /// # Errors
     /// When a member has no key.
-    pub fn new(keys: &Arc<Keyring>, node: NodeId, record: &GroupRecord) -> Result<Self, String> {
+    pub fn new(
+        keys: &Arc<Keyring>,
+        node: NodeId,
+        record: &GroupRecord,
+    ) -> Result<Self, BadFounders> {
         let founding = founding(keys.cluster, record, |node| keys.nodes.get(&node).copied())?;
         Ok(Self::in_epoch(keys, (node, keys.own.clone()), &founding, Epoch::first(&founding)))
     }
 
-    pub(super) fn in_epoch(
+    pub(crate) fn in_epoch(
         keys: &Arc<Keyring>,
         own: (NodeId, SecretKey),
         of: &Founding,
@@ -214,7 +228,7 @@ impl Signer {
     }
 
     /// For a group whose epoch 0 begins with this log.
-    pub(super) fn behind(self, base: Position) -> Self {
+    pub(crate) fn behind(self, base: Position) -> Self {
         if self.epoch.number == 0 { Self { base, ..self } } else { self }
     }
 
@@ -234,15 +248,15 @@ impl Signer {
         self.seat
     }
 
-    pub(super) const fn keys(&self) -> &Arc<Keyring> {
+    pub(crate) const fn keys(&self) -> &Arc<Keyring> {
         &self.keys
     }
 
-    pub(super) const fn secret(&self) -> &SecretKey {
+    pub(crate) const fn secret(&self) -> &SecretKey {
         &self.own
     }
 
-    pub(super) fn bytes(&self, by: NodeId, statement: &Statement) -> [u8; 133] {
+    pub(crate) fn bytes(&self, by: NodeId, statement: &Statement) -> [u8; 133] {
         let Statement { kind, view, index, digest, other } = statement;
         let parts: [&[u8]; 8] = [
             DOMAIN,
