@@ -142,7 +142,10 @@ impl Nodes {
 
     fn leader(&self, group: GroupId) -> Option<usize> {
         let leads = |node: &Node| {
-            node.shard.status(group).is_some_and(|status| status.leader == Some(node.id.0))
+            node.shard
+                .reports()
+                .status(group)
+                .is_some_and(|status| status.leader == Some(node.id.0))
         };
         self.nodes.iter().position(leads)
     }

@@ -198,7 +198,7 @@ impl Cluster {
             Some(Moment::Proposal) => outputs.submissions.iter().find_map(|submission| {
                 let appends = matches!(submission.write, Write::Persist { append: Some(_), .. });
                 let group = self.group_at(node, submission.local)?;
-                (appends && view.shard.status(group)?.role == Role::Leader)
+                (appends && view.shard.reports().status(group)?.role == Role::Leader)
                     .then_some((submission.local, node))
             }),
             Some(Moment::Transfer) => outputs.jobs.iter().find_map(|job| match job {

@@ -260,7 +260,7 @@ impl Cluster {
 
     /// What a node says of a group, if it runs and has it.
     pub(super) fn status(&self, id: NodeId, group: GroupId) -> Option<GroupStatus> {
-        self.inspect(id, |node| node.shard.status(group))
+        self.inspect(id, |node| node.shard.reports().status(group))
     }
 
     fn client(&mut self, client: usize) {

@@ -101,7 +101,7 @@ impl Cluster {
         let of = |node| {
             let machine = twin.filter(|_| self.plan.lies(node)).unwrap_or(node);
             self.inspect(machine, |it| {
-                it.shard.approvals(group, it.registry.boots().has_lost_data()).ok()
+                it.shard.reports().approvals(group, it.registry.boots().has_lost_data()).ok()
             })
         };
         self.plan.members().into_iter().filter_map(of).collect()

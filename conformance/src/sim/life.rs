@@ -53,7 +53,8 @@ impl Cluster {
 
     /// Whether `from` can send frames to `to`, which may be the same node.
     pub(super) fn is_connected(&self, from: NodeId, to: NodeId) -> bool {
-        from == to || self.inspect(from, |it| Some(it.shard.is_connected_to(to))) == Some(true)
+        from == to
+            || self.inspect(from, |it| Some(it.shard.reports().is_connected_to(to))) == Some(true)
     }
 
     /// Has a node's program call the library. False if the node has not started.

@@ -101,7 +101,7 @@ impl Cluster {
     /// How many voters a group may lose, if all of them report a leader and no trouble, and the
     /// leader is connected to them. Status calls a group healthy on those reports.
     fn tolerated(&self, group: GroupId) -> Option<usize> {
-        let report = |id| self.inspect(id, |node| node.shard.summary(group));
+        let report = |id| self.inspect(id, |node| node.shard.reports().summary(group));
         let leads = |id: NodeId| report(id).filter(|it| it.leader == Some(id.0));
         let leader = self.plan.members().into_iter().filter_map(leads).max_by_key(|it| it.epoch)?;
         let leader_id = NodeId(leader.leader?);

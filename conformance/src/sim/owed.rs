@@ -187,7 +187,7 @@ impl Owed {
             }
             // A write that went to a leader with the legacy header comes back as its entry.
             let is_own = || {
-                let status = view.shard.status(group);
+                let status = view.shard.reports().status(group);
                 status.is_some_and(|it| it.role == Role::Leader && it.epoch == entry.term.0)
             };
             if let Some(waiter) = self.arrived(node, &entry.payload).filter(|_| is_own()) {

@@ -98,7 +98,7 @@ pub enum Failure {
 }
 
 impl Decisions {
-    /// As production decides (`impl/crates/shard/src/frames.rs`, `impl/crates/shard/src/lib.rs`,
+    /// As production decides (`impl/crates/shard/src/frames.rs`, `impl/crates/shard/src/groups.rs`,
     /// `impl/crates/shard/src/completions.rs`, `impl/crates/net/src/port/session.rs`,
     /// `impl/crates/node/src/lifecycle.rs`).
     pub const PRODUCTION: Self = Self {

@@ -7,7 +7,7 @@
 //! The invariants are about what happens in the end. So each state is checked on a copy in which all
 //! frames under way are lost, and only the heartbeats and timeouts of the nodes go on.
 //!
-//! Follows `impl/crates/shard/src/quiet.rs` and `liveness.rs`.
+//! Follows `impl/crates/shard/src/slot/quiet.rs`, `groups/quiet.rs` and `liveness.rs`.
 
 mod catalog;
 mod step;

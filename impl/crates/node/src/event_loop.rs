@@ -287,7 +287,7 @@ impl EventLoop {
             }
             let mut outputs = shard.turn(now, backlog, &mut self.inbox);
             probe.iter().for_each(|it| it.after_turn(View { shard, registry }, &mut outputs));
-            port.set_busy(shard.busy_groups());
+            port.set_busy(shard.reports().busy_groups());
             self.condition_handler().publish_conditions(now);
             outputs
                 .applied

@@ -129,7 +129,7 @@ impl FoundingHandler<'_> {
         FoundingRound(mut responses, reply): FoundingRound,
     ) {
         for group in std::mem::take(&mut self.founding.claims) {
-            let record = self.registry.group(group).filter(|_| self.shard.is_held(group));
+            let record = self.registry.group(group).filter(|_| self.shard.reports().is_held(group));
             let Some(decision) = record.map(|it| self.decide(it, &mut responses)) else { continue };
             if decision == Decision::Member {
                 self.shard.release_replica(millis(self.started), group);

@@ -197,7 +197,7 @@ impl GroupHandler<'_> {
     /// The transfer target has an election timeout to take over, and news of it comes a little later.
     pub(super) fn lead(&mut self, group: GroupId, to: NodeId) -> Result<Duration, GroupError> {
         let now = millis(self.started);
-        if self.shard.status(group).is_none() {
+        if self.shard.reports().status(group).is_none() {
             return Err(GroupError::NoSuchGroup(group));
         }
         let begun = self.shard.pass_on(now, group, to);

@@ -176,7 +176,7 @@ impl PeerHandler<'_> {
         registry.groups().all(|it| it.protocol == Protocol::Raft)
             && (has_peers
                 || (self.unclaimed.is_empty()
-                    && self.shard.statuses().iter().all(|group| group.last == 0)))
+                    && self.shard.reports().statuses().iter().all(|group| group.last == 0)))
     }
 
     /// Adds the catalog's active nodes.
@@ -205,7 +205,7 @@ impl PeerHandler<'_> {
         let state = catalog.read(|it| Some(it.intent.nodes().get(&node)?.state));
         if state.flatten() == Some(NodeState::Removed)
             && self.options.peers.contains_key(&node)
-            && self.shard.statuses().iter().all(|it| !it.everybody().contains(&node.0))
+            && self.shard.reports().statuses().iter().all(|it| !it.everybody().contains(&node.0))
         {
             self.set_address(node, None, oneshot::channel().0);
             catalog.journal.note(None);

@@ -87,10 +87,10 @@ impl SetAsideHandler<'_> {
         let Data::Folder(folder) = self.options.data.clone() else {
             return self.begin_without_data(key, group, Ok(None));
         };
-        let members = self.shard.status(group).map(|it| it.members).unwrap_or_default();
+        let members = self.shard.reports().status(group).map(|it| it.members).unwrap_or_default();
         let (header, provenance) = self.options.export_header(&record, members);
         let (state, has_database) =
-            (self.readers.state_of(&record), self.shard.with_database(group).is_some());
+            (self.readers.state_of(&record), self.shard.reports().with_database(group).is_some());
         let reserve = self.space.map(SpaceWatch::reserve).map_or(0, |it| it.bytes());
         let path = folder.join(DIRECTORY).join(file_name(&record));
         let write = move || -> Result<PathBuf, Box<dyn Error>> {

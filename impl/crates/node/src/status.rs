@@ -72,7 +72,7 @@ impl StatusView<'_> {
         let stats = self.workers.durability.stats();
         let space = self.data_dir.space.as_ref();
         let disk = space.map(SpaceWatch::disk);
-        let priorities = self.shard.priorities();
+        let priorities = self.shard.reports().priorities();
         // The commands of release 0.4 reject a status with any other kind in `alarms`.
         let (alarms, named_alarms) =
             self.alarms().into_iter().partition(|it| it.kind == Alarm::NO_SPACE);
@@ -92,7 +92,7 @@ impl StatusView<'_> {
                 disk_free_bytes: disk.map_or(0, |disk| disk.free),
                 reserve_bytes: space.map_or(0, |watch| watch.reserve().bytes()),
             },
-            groups: self.shard.counts(),
+            groups: self.shard.reports().counts(),
             alarms,
             named_alarms,
             data_format: Some(FORMAT),
@@ -101,18 +101,19 @@ impl StatusView<'_> {
             zone: self.options.zone.clone(),
             priority: Some(priorities.node).filter(|it| *it != priority::DEFAULT),
             group_priorities: priorities.groups.iter().map(|(id, it)| (id.get(), *it)).collect(),
-            transfers: self.shard.transfers(),
+            transfers: self.shard.reports().transfers(),
         }
     }
 
     pub(super) fn observe(&self, groups: Option<Vec<GroupId>>) -> Observation {
         let shard = self.shard;
-        let some = |ids: Vec<_>| ids.into_iter().filter_map(|id| shard.status(id)).collect();
+        let some =
+            |ids: Vec<_>| ids.into_iter().filter_map(|id| shard.reports().status(id)).collect();
         Observation {
             status: self.status(),
-            groups: groups.map_or_else(|| shard.statuses(), some),
-            counters: self.shard.counters(),
-            latencies: Arc::clone(self.shard.latencies()),
+            groups: groups.map_or_else(|| shard.reports().statuses(), some),
+            counters: self.shard.reports().counters(),
+            latencies: Arc::clone(self.shard.reports().latencies()),
             port: self.port_status(),
             storage: Arc::clone(self.workers.durability.stats()),
         }
@@ -141,8 +142,8 @@ impl StatusView<'_> {
             .chain(flushes)
             .chain(set_aside)
             .chain(not_applying)
-            .chain(self.shard.corruptions())
-            .chain(self.shard.falling_behind())
+            .chain(self.shard.reports().corruptions())
+            .chain(self.shard.reports().falling_behind())
             .collect()
     }
 }

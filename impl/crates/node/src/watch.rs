@@ -48,7 +48,7 @@ pub struct MemberState {
 
 impl MemberState {
     fn of(shard: &Shard, node: NodeId, group: GroupId) -> Self {
-        let found = shard.summary(group);
+        let found = shard.reports().summary(group);
         let has_stopped = found
             .as_ref()
             .is_none_or(|it| matches!(it.trouble, Some(Trouble::Failed | Trouble::NuRaft)));
@@ -171,7 +171,7 @@ impl Listeners {
         if let Some(watch) = self.watches.get(&group) {
             return Ok(Watch(watch.subscribe()));
         }
-        shard.summary(group).ok_or(GroupError::NoSuchGroup(group))?;
+        shard.reports().summary(group).ok_or(GroupError::NoSuchGroup(group))?;
         shard.tell_applied();
         let (sender, watch) = watch::channel(MemberState::of(shard, node, group));
         if watch.borrow().role != Role::Stopped {
@@ -181,7 +181,8 @@ impl Listeners {
     }
 
     pub(super) fn events(&mut self, shard: &Shard, node: NodeId) -> Events {
-        let states = shard.groups().map(|group| (group, MemberState::of(shard, node, group)));
+        let states =
+            shard.reports().groups().map(|group| (group, MemberState::of(shard, node, group)));
         let unread = Arc::new(Mutex::new(Unread { states: states.collect(), ..Unread::default() }));
         self.events.retain(|it| it.strong_count() > 0);
         self.events.push(Arc::downgrade(&unread));

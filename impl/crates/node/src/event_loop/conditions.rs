@@ -64,7 +64,9 @@ impl ConditionHandler<'_> {
 
     /// `led` is the group's condition if this node leads it.
     fn note_members(&mut self, now: Millis, group: GroupId, led: Option<Condition>) {
-        let status = led.filter(|it| it.configured_at.0 > 0).and_then(|_| self.shard.status(group));
+        let status = led
+            .filter(|it| it.configured_at.0 > 0)
+            .and_then(|_| self.shard.reports().status(group));
         let is_changing = status.and_then(|it| it.configuration).is_some_and(|it| it.changing);
         let record = led.and_then(|_| self.registry.group(group));
         let recovered = record.filter(|it| it.incarnation != first_incarnation(self.options, it));

@@ -46,11 +46,13 @@ impl EventLoop {
             Command::ApprovePurge { name, id, not_before, reply } => {
                 self.purge_handler().approve_purge(&name, id, not_before, reply)
             }
-            Command::Closure { group, reply } => _ = reply.send(self.shard.closure(group)),
-            Command::Group { group, reply } => drop(reply.send(self.shard.status(group))),
-            Command::Groups { reply } => drop(reply.send(self.shard.statuses())),
+            Command::Closure { group, reply } => {
+                _ = reply.send(self.shard.reports().closure(group))
+            }
+            Command::Group { group, reply } => drop(reply.send(self.shard.reports().status(group))),
+            Command::Groups { reply } => drop(reply.send(self.shard.reports().statuses())),
             Command::LedGroups { service, reply } => {
-                drop(reply.send(self.shard.led_groups(service)))
+                drop(reply.send(self.shard.reports().led_groups(service)))
             }
             Command::Status { reply } => drop(reply.send(self.status_view().status())),
             Command::ClearAlarms { reply } => self.set_aside_handler().clear_alarms(reply),
@@ -97,7 +99,7 @@ impl EventLoop {
                 drop(reply.send(self.group_handler().set_priority(group, priority)));
             }
             Command::Priorities { reply } => {
-                drop(reply.send(self.shard.priorities().clone()));
+                drop(reply.send(self.shard.reports().priorities().clone()));
             }
             Command::Remembered { reply } => drop(reply.send(self.status_view().remembered())),
             Command::Follow { group, reply } => {
@@ -157,7 +159,7 @@ impl EventLoop {
     }
 
     fn export(&mut self, group: GroupId, reply: Exported) {
-        let Some(key) = self.shard.with_database(group) else {
+        let Some(key) = self.shard.reports().with_database(group) else {
             return drop(reply.send(Ok(None)));
         };
         let failed = move |why: Failure| GroupError::Failed { group, reason: why.to_string() };
@@ -180,7 +182,7 @@ impl EventLoop {
                 let _ =
                     reply.send(peers.filter(|it| self.peers.introductions.is_up(*it)).collect());
             }
-            RelayCommand::CanRelay(reply) => _ = reply.send(self.shard.can_relay()),
+            RelayCommand::CanRelay(reply) => _ = reply.send(self.shard.reports().can_relay()),
             RelayCommand::SetDefault(group) => self.shard.set_default_group(group),
         }
     }

@@ -65,7 +65,7 @@ fn a_log_page_shows_entries_that_the_disk_does_not_have_yet() {
         let mut node = stepped(&[raft(1, "text", &[1])]).await;
         until(async || {
             node.turn();
-            node.shard.status(id(1)).unwrap().last == 1
+            node.shard.reports().status(id(1)).unwrap().last == 1
         })
         .await;
         let (group, operation) = (id(1), Operation::Write("a".into()));

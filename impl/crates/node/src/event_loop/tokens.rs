@@ -20,7 +20,7 @@ impl EventLoop {
         };
         let token = Request::token_in(command).filter(|it| !self.tokens.renew(it))?;
         // The commands of other services only look like these. Clients of PBFT sign theirs.
-        let group = self.shard.status(header.group)?;
+        let group = self.shard.reports().status(header.group)?;
         if group.service == roadstead_services::DEFAULT && group.consensus_protocol == "raft" {
             let start = token.as_ptr().addr() - frame.body.as_ptr().addr();
             let mut body = frame.body.to_vec();

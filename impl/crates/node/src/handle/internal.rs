@@ -103,7 +103,7 @@ impl<'a> Internal<'a> {
         self.0.node().ask(|reply| Command::Remembered { reply }).await
     }
 
-    /// See [`roadstead_shard::Shard::led_groups`].
+    /// See [`roadstead_shard::Reporter::led_groups`].
     pub async fn led_groups(self, service: &'static str) -> Vec<(GroupId, [u64; 2])> {
         self.0.node().ask(|reply| Command::LedGroups { service, reply }).await.unwrap_or_default()
     }

@@ -48,7 +48,7 @@ impl GroupHandler<'_> {
             return;
         }
         if let Some(here) = self.registry.group(group) {
-            if here.incarnation != incarnation && self.shard.is_superseded(group) {
+            if here.incarnation != incarnation && self.shard.reports().is_superseded(group) {
                 self.remove(group, oneshot::channel().0);
             } else {
                 warn_if_in_the_way(here, incarnation, invitation.generation);
@@ -126,7 +126,7 @@ impl GroupHandler<'_> {
     ) -> Result<Approvals, NotApproved> {
         let now = millis(self.started);
         asked.map_or(Ok(()), |asked| self.shard.approve(now, group, asked))?;
-        self.shard.approvals(group, self.registry.boots().has_lost_data())
+        self.shard.reports().approvals(group, self.registry.boots().has_lost_data())
     }
 
     fn check_room(&self, group: GroupId, service: &str) -> Result<(), GroupError> {
@@ -161,7 +161,7 @@ impl GroupHandler<'_> {
     /// has no quorum, and is recovered again.
     fn begin_alone(&mut self, group: GroupId) -> Result<Incarnation, GroupError> {
         let command = self.registry.group(group).and_then(after_lost_writes);
-        let alone = self.shard.alone(group, command);
+        let alone = self.shard.reports().alone(group, command);
         let (write, mut opened) = alone.map_err(|why| GroupError::NotChanged { group, why })?;
         self.check_service(group, &opened.record.service)?;
         let (now, incarnation) = (millis(self.started), Incarnation(random::seed()));

@@ -53,7 +53,7 @@ impl GroupHandler<'_> {
         let identity = Identity::new(new.incarnation, new.service, is_pbft);
         let (facts, registry) = (self.facts(new.protocol, round.as_ref()), &self.registry);
         let decision = if let Some(record) = registry.group(group) {
-            let Some(status) = self.shard.status(group) else { return Ok(Step::Removed) };
+            let Some(status) = self.shard.reports().status(group) else { return Ok(Step::Removed) };
             match status.state {
                 GroupState::Running | GroupState::Recovering => {}
                 GroupState::Failed { reason } => return Err(GroupError::Failed { group, reason }),

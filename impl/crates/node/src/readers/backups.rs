@@ -26,7 +26,8 @@ impl ReadHandler<'_> {
         reply: oneshot::Sender<Result<View, Fault>>,
     ) {
         let failed = move |why: String| Fault::Transient(format!("group {group}: {why}"));
-        let (Some(record), Some(status)) = (self.registry.group(group), self.shard.status(group))
+        let (Some(record), Some(status)) =
+            (self.registry.group(group), self.shard.reports().status(group))
         else {
             return drop(reply.send(Err(failed("the group is not on this node".to_owned()))));
         };
@@ -53,7 +54,7 @@ impl ReadHandler<'_> {
             header.origin = image.origin.take().unwrap_or(header.origin);
             return drop(reply.send(Ok(view_of(Export::new(header, |visit| image.scan(visit))))));
         }
-        let has_database = self.shard.with_database(group).is_some();
+        let has_database = self.shard.reports().with_database(group).is_some();
         let (state, record) = (self.readers.state_of(record), record.clone());
         let view = move || {
             let (state, epoch) = state().map_err(|error| Fault::Transient(error.to_string()))?;

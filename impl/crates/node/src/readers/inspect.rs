@@ -35,13 +35,13 @@ impl ReadHandler<'_> {
         to: Index,
         reply: oneshot::Sender<Result<LogPage, GroupError>>,
     ) {
-        let Some((key, extent)) = self.shard.log_extent(group) else {
+        let Some((key, extent)) = self.shard.reports().log_extent(group) else {
             return drop(reply.send(Err(GroupError::NoSuchGroup(group))));
         };
         let Extent { first, last, commit } = extent;
         let from = from.max(first);
         let count = (to.min(last).0 + 1).saturating_sub(from.0).min(LOG_ENTRIES_MAX);
-        let cached = self.shard.cached_entries(group, from, from.plus(count).prev());
+        let cached = self.shard.reports().cached_entries(group, from, from.plus(count).prev());
         let stored = count as usize - cached.len();
         let record = self.registry.group(group);
         let machine =

@@ -24,7 +24,7 @@ fn the_file_holds_the_data_of_the_group() {
         let (sender, mut done) = mpsc::unbounded_channel();
         node.readers.internal = sender;
         for group in [id(5), id(6)] {
-            let key = node.shard.log_extent(group).unwrap().0;
+            let key = node.shard.reports().log_extent(group).unwrap().0;
             node.set_aside_handler().set_aside(key, group);
             assert!(node.waiting.set_aside.is_empty());
             assert!(matches!(done.recv().await, Some(Notice::SetAside { written: Ok(_), .. })));

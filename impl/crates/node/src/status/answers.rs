@@ -35,15 +35,15 @@ impl StatusView<'_> {
             Method::Elections(id) => {
                 encode(&self.surveyed.events.elections(GroupId::new(id)?, millis(self.started)))
             }
-            Method::Transfers => encode(&shard.transfers()),
+            Method::Transfers => encode(&shard.reports().transfers()),
             Method::Census { founder, from } => encode(&self.census_page(founder, from)),
             Method::Groups { from } => {
-                let (page, next) = shard.summaries(GroupId::new(from)?);
+                let (page, next) = shard.reports().summaries(GroupId::new(from)?);
                 encode(&(page, next.map(GroupId::get)))
             }
             Method::Group(id) => {
                 let group = GroupId::new(id)?;
-                let found = shard.summary(group).zip(shard.status(group));
+                let found = shard.reports().summary(group).zip(shard.reports().status(group));
                 encode(&found.map(|(summary, status)| MemberReport {
                     summary,
                     service: status.service,
@@ -93,11 +93,11 @@ impl StatusView<'_> {
             return claim.map_or(Holding::Nothing, |it| Holding::Claim(Identity::clone(&it)));
         };
         let identity = identity(self.options, record);
-        if self.shard.is_held(group) {
+        if self.shard.reports().is_held(group) {
             let claims = self.waiting.founding.claims.contains(&group);
             return if claims { Holding::Claim(identity) } else { Holding::Nothing };
         }
-        let view = self.shard.summary(group).map(|it| {
+        let view = self.shard.reports().summary(group).map(|it| {
             let members = it.voters.into_iter().chain(it.learners).map(NodeId).collect();
             View::new(record.incarnation, Index(it.commit), members)
         });
@@ -110,7 +110,7 @@ impl StatusView<'_> {
     pub(crate) fn census_page(&self, founder: NodeId, from: i32) -> (Report, Option<i32>) {
         let row = |record: &GroupRecord| {
             // A group that is not open here says nothing about its members.
-            let is_member = self.shard.summary(record.group).is_none_or(|it| {
+            let is_member = self.shard.reports().summary(record.group).is_none_or(|it| {
                 it.voters.contains(&founder.0) || it.learners.contains(&founder.0)
             });
             ((record.group, first_incarnation(self.options, record)), is_member)

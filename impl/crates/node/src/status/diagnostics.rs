@@ -11,26 +11,27 @@ impl StatusView<'_> {
         let (mut found, now) = (Diagnostics::default(), millis(self.started));
         for record in self.registry.groups() {
             if record.service == CATALOG {
-                found.catalogs.extend(self.shard.status(record.group));
-                let trouble = self.shard.summary(record.group).and_then(|it| it.trouble);
+                found.catalogs.extend(self.shard.reports().status(record.group));
+                let trouble = self.shard.reports().summary(record.group).and_then(|it| it.trouble);
                 found.faults.extend(trouble.map(|it| (record.group, it.into())));
             }
             // The reason in a closed replica's status is the closure. A lag has an alarm of its own.
-            if let Some(closure) = self.shard.closure(record.group)
+            if let Some(closure) = self.shard.reports().closure(record.group)
                 && self
                     .shard
+                    .reports()
                     .summary(record.group)
                     .and_then(|it| it.trouble)
                     .is_some_and(|it| it.is_lag())
             {
                 found.faults.insert(record.group, closure.into());
             }
-            if self.shard.tenant_data(record.group).is_some_and(|it| it.no_space) {
+            if self.shard.reports().tenant_data(record.group).is_some_and(|it| it.no_space) {
                 found.no_space.push(record.group);
             }
         }
         found.changes.extend(self.surveyed.changing.iter().filter_map(|(&group, since)| {
-            let status = self.shard.status(group)?;
+            let status = self.shard.reports().status(group)?;
             let voters = status.configuration.filter(|it| it.changing)?.voters.into_iter();
             let joining = voters.filter(|it| !status.members.contains(it)).map(NodeId);
             Some((group, (now.0.saturating_sub(since.0), joining.collect())))

@@ -15,17 +15,19 @@ use roadstead_spec::{
 
 impl StatusView<'_> {
     pub(crate) fn replica(&self, group: GroupId) -> Option<Replica> {
-        let mut replica = Replica::from(&self.shard.status(group)?);
+        let mut replica = Replica::from(&self.shard.reports().status(group)?);
         // The journal follows the condition, so the state must not depend on anything else.
         if replica.state != ReplicaState::Failed {
-            let runs = self.shard.summary(group)?.trouble.is_none_or(|it| it.is_closure());
+            let runs =
+                self.shard.reports().summary(group)?.trouble.is_none_or(|it| it.is_closure());
             replica.state = if runs { ReplicaState::Running } else { ReplicaState::Recovering };
         }
         Some(replica)
     }
 
     pub(crate) fn node_report(&self) -> NodeReport {
-        let (catalog, options, priorities) = (self.catalog, self.options, self.shard.priorities());
+        let (catalog, options, priorities) =
+            (self.catalog, self.options, self.shard.reports().priorities());
         let mut configured = lock(&catalog.configured);
         catalog.read(|it| configured.retain(|id| !it.intent.groups().contains_key(id)));
         let peers = self.port_status().peers.into_iter();
@@ -37,7 +39,8 @@ impl StatusView<'_> {
         node.max_version = Some(options.max_cluster_version);
         node.settings.clone_from(&catalog.settings);
         node.connected = connected.map(|it| it.node).collect();
-        node.has_bad_disk = self.data_dir.short_since.is_some() || self.shard.has_slow_disk();
+        node.has_bad_disk =
+            self.data_dir.short_since.is_some() || self.shard.reports().has_slow_disk();
         let watch = self.data_dir.space.as_ref().filter(|it| it.disk().total > 0);
         node.space = watch.map(|it| DiskSpace::new(it.disk().free, it.reserve().bytes()));
         node.is_full = self.registry.groups().len() >= options.limits.max_groups;

@@ -17,7 +17,7 @@ impl StatusView<'_> {
         let listed = listed.unwrap_or_default();
         let page = listed.iter().take(PAGE_TENANTS).filter_map(|&(group, tenant)| {
             let mut facts = TenantFacts::default();
-            facts.data = self.shard.tenant_data(group);
+            facts.data = self.shard.reports().tenant_data(group);
             self.hooks.describe_tenant(group, tenant, &mut facts);
             (facts != TenantFacts::default()).then_some((group, facts))
         });

@@ -93,7 +93,7 @@ fn an_invitation_needs_a_service_and_capacity_and_replaces_no_live_group() {
         node.group_handler().remove(id(1), reply);
         assert!(matches!(removed.try_recv(), Ok(Err(GroupError::Failed { .. }))), "it is opening");
         node.turn();
-        assert!(node.shard.status(id(1)).is_some());
+        assert!(node.shard.reports().status(id(1)).is_some());
         assert_eq!(invite(&mut node, 1, 6, "text"), Some(5));
 
         node.peer_handler().learn_stores(&[(NodeId(1), StoreId(10)), (NodeId(3), StoreId(30))]);
@@ -118,7 +118,8 @@ fn pending_as_new(node: &EventLoop) -> Vec<i32> {
 }
 
 pub(super) fn is_recovering(node: &EventLoop, group: i32) -> bool {
-    node.shard.status(id(group)).unwrap().state == roadstead_base::api_types::GroupState::Recovering
+    node.shard.reports().status(id(group)).unwrap().state
+        == roadstead_base::api_types::GroupState::Recovering
 }
 
 #[test]
@@ -152,7 +153,7 @@ fn a_diverged_member_starts_empty_under_new_keys_once() {
         let mut node = stepped(&[raft(1, "text", &[1, 2])]).await;
         let watch = node.callers.listeners.watch(&mut node.shard, node.options.node, id(1));
         assert_eq!(watch.unwrap().get().role, crate::Role::Follower);
-        let key = |node: &EventLoop| node.shard.log_extent(id(1)).unwrap().0;
+        let key = |node: &EventLoop| node.shard.reports().log_extent(id(1)).unwrap().0;
         let old = key(&node);
         node.set_aside_handler().begin_without_data(old, id(1), Err("disk full".to_owned()));
         node.turn();
@@ -170,7 +171,7 @@ fn a_diverged_member_starts_empty_under_new_keys_once() {
 fn a_failure_to_set_data_aside_is_retried_with_growing_pauses() {
     run(async {
         let mut node = stepped(&[raft(1, "text", &[1, 2])]).await;
-        let key = |node: &EventLoop| node.shard.log_extent(id(1)).unwrap().0;
+        let key = |node: &EventLoop| node.shard.reports().log_extent(id(1)).unwrap().0;
         let (old, mut due) = (key(&node), node.now());
         for pause_ms in [1_000, 2_000, 4_000] {
             let before = node.now();

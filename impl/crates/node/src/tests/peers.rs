@@ -166,7 +166,7 @@ fn a_caller_needs_a_certificate_beside_pbft_or_unreplicated_data() {
             let node = &mut stepped(&groups).await;
             until(async || {
                 node.turn();
-                node.shard.status(id(1)).is_none_or(|it| it.last > 0)
+                node.shard.reports().status(id(1)).is_none_or(|it| it.last > 0)
             })
             .await;
             node.fence_handler().lost(id(1), PEER);
@@ -255,10 +255,10 @@ fn a_request_waits_until_its_response_can_be_sent() {
         for _ in 0..2 {
             node.take_port(request());
             node.turn();
-            assert_eq!(node.shard.counters().malformed, 0);
+            assert_eq!(node.shard.reports().counters().malformed, 0);
         }
         node.take_port(up(lane, Via::Dialled, Some(5)));
         node.turn();
-        assert_eq!(node.shard.counters().malformed, 2);
+        assert_eq!(node.shard.reports().counters().malformed, 2);
     });
 }

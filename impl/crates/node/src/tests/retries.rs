@@ -130,7 +130,7 @@ fn pages_of_summaries_must_advance() {
 #[test]
 fn a_transfer_waits_for_the_leader_and_then_for_the_target() {
     run(async {
-        let status = stepped(&[raft(1, "text", &[1])]).await.shard.status(id(1)).unwrap();
+        let status = stepped(&[raft(1, "text", &[1])]).await.shard.reports().status(id(1)).unwrap();
         let refused = |why| GroupError::NotPassedOn { group: id(1), why };
         for (mut begun, expected) in [
             (vec![Err(refused(NotPassedOn::TooEarly)), Ok(DEADLINE)], Ok(())),
@@ -170,7 +170,7 @@ async fn changing(
 #[test]
 fn a_change_of_members_is_decided_by_the_log() {
     run(async {
-        let status = stepped(&[raft(1, "text", &[1])]).await.shard.status(id(1)).unwrap();
+        let status = stepped(&[raft(1, "text", &[1])]).await.shard.reports().status(id(1)).unwrap();
         // Entry 6 is committed.
         let at = |index, voters: &[u32]| {
             let mut status = status.clone();
@@ -212,7 +212,7 @@ fn a_change_of_members_is_decided_by_the_log() {
 #[test]
 fn a_replica_that_lags_does_not_report_a_change_that_was_undone() {
     run(async {
-        let status = stepped(&[raft(1, "text", &[1])]).await.shard.status(id(1)).unwrap();
+        let status = stepped(&[raft(1, "text", &[1])]).await.shard.reports().status(id(1)).unwrap();
         let at = |index, commit, role, voters: &[u32]| {
             let mut status = GroupStatus { commit, role, ..status.clone() };
             let configuration = status.configuration.as_mut().unwrap();
