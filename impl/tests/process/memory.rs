@@ -64,7 +64,7 @@ impl Site {
         let group =
             |id| format!("[[group]]\nid = {id}\nmembers = [1]\nconsensus_protocol = \"raft\"\n");
         let genesis = "chain_id = 1\nhard_fork = \"osaka\"\nbase_fee = 7\ntimestamp = 1000";
-        let hash = roadstead_base::hex::encode(&Sha256::digest(genesis));
+        let hash = hex::encode(Sha256::digest(genesis));
         let contract = "service = \"contract\"\ngenesis = \"genesis.toml\"";
         let groups = format!("{}{}{contract}\ngenesis_sha256 = \"{hash}\"\n", group(1), group(2));
         fs::write(cluster.node(1).folder.join("genesis.toml"), genesis).unwrap();

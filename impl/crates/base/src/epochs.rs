@@ -91,7 +91,7 @@ impl Epoch {
 
     /// A short name of a change, which operators compare.
     pub fn code(&self, next: &Roster) -> String {
-        crate::hex::encode(&Sha256::digest(bytes(BALLOT, &(self.name, next)))[..16])
+        hex::encode(&Sha256::digest(bytes(BALLOT, &(self.name, next)))[..16])
     }
 }
 

@@ -4,12 +4,9 @@
 //! Signatures are Ed25519. A release verifies every signature in one way, strictly: members that
 //! disagreed about one would disagree about what follows.
 
-use crate::{
-    env::{
-        fs::{self, Mode},
-        random,
-    },
-    hex,
+use crate::env::{
+    fs::{self, Mode},
+    random,
 };
 use ed25519_dalek::{Signer, SigningKey, VerifyingKey};
 use roadstead_spec::{NodeId, wire::body::Signature};
@@ -77,7 +74,7 @@ impl FromStr for PublicKey {
     type Err = NotPublicKey;
 
     fn from_str(text: &str) -> Result<Self, NotPublicKey> {
-        let bytes = text.strip_prefix(PUBLIC).and_then(hex::decode);
+        let bytes = text.strip_prefix(PUBLIC).and_then(|it| hex::decode(it).ok());
         let key = bytes.and_then(|bytes| VerifyingKey::try_from(&bytes[..]).ok());
         Self::from_bytes(key.ok_or(NotPublicKey::Malformed)?.as_bytes())
             .ok_or(NotPublicKey::SmallOrder)
@@ -136,7 +133,8 @@ impl SecretKey {
     /// # Errors
     /// If the file is unreadable, is accessible to other users, or does not contain a key.
     pub fn load(file: &Path) -> Result<Self, KeyError> {
-        let bytes = read_secret(file)?.trim().strip_prefix(SECRET).and_then(hex::decode);
+        let bytes =
+            read_secret(file)?.trim().strip_prefix(SECRET).and_then(|it| hex::decode(it).ok());
         let bytes = bytes.and_then(|bytes| <[u8; 32]>::try_from(&bytes[..]).ok());
         let bytes = bytes.ok_or_else(|| KeyError::Malformed(file.to_owned()))?;
         Ok(Self::from_bytes(bytes))

@@ -22,7 +22,6 @@ pub mod flow;
 pub mod frame;
 pub mod group_log;
 pub mod health;
-pub mod hex;
 pub mod histogram;
 pub mod input;
 pub mod keys;

@@ -10,7 +10,7 @@ use crate::{
 };
 use rand::{TryRng, rngs::SysRng};
 use roadstead_base::{
-    hex, input,
+    input,
     keys::SecretKey,
     settings::{HostPort, NotHostPort, PBFT_MEMBERS_MIN},
 };

@@ -2,7 +2,7 @@
 //! a copy that differs is refused before the port opens.
 
 use roadstead_base::{
-    hex, input,
+    input,
     settings::{
         error::{ConfigError, Problem},
         section::Section,

@@ -6,7 +6,6 @@ use crate::sim::{
     workload::{draw, think, with_cluster},
 };
 use roadstead::api::types::{EntryKind, LOG_PREVIEW_BYTES, StateDigest};
-use roadstead_base::hex;
 use roadstead_spec::Index;
 
 pub(super) async fn run(caller: &Caller) {

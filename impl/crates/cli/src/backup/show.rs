@@ -12,7 +12,6 @@ use roadstead_backup::{
     archive::Archive,
     file::{Header, Totals},
 };
-use roadstead_base::hex;
 use roadstead_kv::tenant::parse_genesis;
 use roadstead_spec::tenant::{TENANT, TenantName};
 use serde::Serialize;

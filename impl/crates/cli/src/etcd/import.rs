@@ -12,7 +12,7 @@ use crate::{
     output::Output,
 };
 use roadstead_backup::{EtcdBootstrap, Format, Plan, Source};
-use roadstead_base::{hex, settings::ClusterId};
+use roadstead_base::settings::ClusterId;
 use roadstead_node::{
     GroupOptions, NodeOptions,
     offline::{RestoreOptions, restore},

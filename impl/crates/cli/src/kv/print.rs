@@ -5,7 +5,6 @@
 
 use serde_json::{Map, Value, json};
 
-use roadstead_base::hex;
 use roadstead_kv::{
     DeleteRangeResponse, KeyChange, KeyValue, PutResponse, RangeResponse, ResponseOp, TxnResponse,
 };

@@ -4,7 +4,6 @@
 use bytes::Bytes;
 
 use crate::failure::Failure;
-use roadstead_base::hex;
 use roadstead_command::terminal;
 
 /// How bytes are written.
@@ -21,7 +20,7 @@ impl Encoding {
     pub(super) fn read(self, text: &str) -> Result<Bytes, Failure> {
         match self {
             Self::Text => Ok(Bytes::copy_from_slice(text.as_bytes())),
-            Self::Hex => hex::decode(text).ok_or_else(|| {
+            Self::Hex => hex::decode(text).map(Bytes::from).map_err(|_| {
                 Failure::Usage(format!(
                     "--hex: {text:?} is not an even number of hexadecimal digits"
                 ))

@@ -4,7 +4,6 @@
 //! client gets only the second signature, so it can neither change the time nor remove it.
 
 use hmac::{Hmac, KeyInit, Mac};
-use roadstead_base::hex;
 use sha2::Sha256;
 
 /// What a token says.
@@ -32,7 +31,7 @@ impl Token {
         if password != rest {
             expected = signer(&expected.finalize().into_bytes().into(), says);
         }
-        expected.verify_slice(&hex::decode(signature)?).ok()?;
+        expected.verify_slice(&hex::decode(signature).ok()?).ok()?;
         Some(Self { user: claimed_user(says)?, password: password.parse().ok()? })
     }
 }
@@ -40,7 +39,7 @@ impl Token {
 /// Adds the time, in seconds since 1970, to a text of [`Token::sign`].
 pub(crate) fn with_time(text: &str, issued: u64) -> Option<String> {
     let (says, signature) = text.rsplit_once('.')?;
-    let (says, key) = (format!("{says}.{issued}"), hex::decode(signature)?);
+    let (says, key) = (format!("{says}.{issued}"), hex::decode(signature).ok()?);
     let signature = signer(key[..].try_into().ok()?, &says).finalize().into_bytes();
     Some(format!("{says}.{}", hex::encode(&signature)))
 }
@@ -50,7 +49,7 @@ pub(crate) fn claimed_time(text: &str) -> Option<u64> {
 }
 
 pub(super) fn claimed_user(text: &str) -> Option<String> {
-    String::from_utf8(hex::decode(text.split_once('.')?.0)?.to_vec()).ok()
+    String::from_utf8(hex::decode(text.split_once('.')?.0).ok()?).ok()
 }
 
 fn signer(secret: &[u8; 32], says: &str) -> Hmac<Sha256> {

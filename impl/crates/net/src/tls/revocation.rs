@@ -9,7 +9,7 @@ use crate::port::Cipher;
 use roadstead_base::{
     close::CloseReason,
     env::{Worker, fs, worker::Repeating},
-    hex, input,
+    input,
 };
 use rustls::{
     Connection,

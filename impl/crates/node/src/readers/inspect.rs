@@ -7,7 +7,6 @@ use roadstead_applier as applier;
 use roadstead_applier::Export;
 use roadstead_base::{
     api_types::{EntryKind, LOG_ENTRIES_MAX, LOG_PREVIEW_BYTES, LogEntry, LogPage, StateDigest},
-    hex,
     state_machine::{Describes, Predicate},
 };
 use roadstead_kv as kv;

@@ -1,9 +1,6 @@
 //! Transactions, and what their owners sign. The order of fields and variants is the stored format.
 
-use roadstead_base::{
-    hex,
-    keys::{NotPublicKey, PublicKey, SecretKey},
-};
+use roadstead_base::keys::{NotPublicKey, PublicKey, SecretKey};
 use roadstead_spec::wire::body::Signature;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -131,7 +128,7 @@ impl FromStr for Id {
     type Err = NotId;
 
     fn from_str(text: &str) -> Result<Self, NotId> {
-        hex::decode(text).and_then(|bytes| bytes[..].try_into().ok()).map(Self).ok_or(NotId)
+        hex::decode(text).ok().and_then(|bytes| bytes[..].try_into().ok()).map(Self).ok_or(NotId)
     }
 }
 

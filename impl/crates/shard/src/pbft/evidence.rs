@@ -6,7 +6,7 @@
 
 use super::{core::Core, epochs::Membership, log::Log, params};
 use crate::{context::Context, signing::signer::Statement};
-use roadstead_base::{api_types::Equivocation, hex};
+use roadstead_base::api_types::Equivocation;
 use roadstead_spec::{
     Index,
     pbft::{ChainDigest, Hard, Paper, Rules, epoch},

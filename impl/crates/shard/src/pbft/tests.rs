@@ -314,7 +314,7 @@ fn the_records_of_a_member_are_part_of_the_format() {
         (7, true, Some(77), 0)
     );
     let signer = read.signer(signer(1, 1).keys(), NodeId(1), 1);
-    let short = |bytes: [u8; 32]| roadstead_base::hex::encode(&bytes[..8]);
+    let short = |bytes: [u8; 32]| hex::encode(&bytes[..8]);
     assert_eq!(signer.epoch().base, at(5, 1));
     assert_eq!(
         [signer.epoch().name, signer.seat().key].map(short),

@@ -6,7 +6,7 @@ use crate::{
     signing::batch::{batch, bundle, pack, unpack},
 };
 use bytes::Bytes;
-use roadstead_base::{api_types::GroupState, hex, keys::SecretKey, settings::Limits};
+use roadstead_base::{api_types::GroupState, keys::SecretKey, settings::Limits};
 use roadstead_spec::{
     Index, NodeId, Term,
     pbft::{Message, Position},

@@ -4,7 +4,6 @@ use super::{group, limits::CountsFields};
 use async_graphql::{
     Context, EmptySubscription, ErrorExtensions, InputObject, Object, Result, Schema, SimpleObject,
 };
-use roadstead_base::hex;
 use roadstead_kv as kv;
 use roadstead_kv::{
     Asker, Compare, DeleteRangeRequest, KvError, PutRequest, RangeRequest, Request, RequestOp,

@@ -5,7 +5,6 @@ use crate::{condition::rekey_advice, context::Context};
 use roadstead_base::{
     api_types::{Approval, Approvals, Configuration, PendingChange},
     epochs::Epoch,
-    hex,
     keys::{NotPublicKey, PublicKey},
 };
 use roadstead_spec::{

@@ -2,7 +2,6 @@
 //! integers have only 32 bits.
 
 use async_graphql::{Enum, Error, ID, InputObject, Result, SimpleObject};
-use roadstead_base::hex;
 use roadstead_services::{
     ledger,
     ledger::{Body, Owner, Recorded},
