@@ -1,7 +1,8 @@
 //! Reports the first failure that leaves the applier's threads unable to go on.
 
+use parking_lot::Mutex;
 use roadstead_base::engine::EngineError;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 type Callback = Box<dyn FnOnce(EngineError) + Send>;
 
@@ -16,7 +17,8 @@ impl Fatal {
     }
 
     pub(super) fn report(&self, error: EngineError) {
-        if let Some(callback) = self.0.lock().ok().and_then(|mut it| it.take()) {
+        let callback = self.0.lock().take();
+        if let Some(callback) = callback {
             callback(error);
         }
     }

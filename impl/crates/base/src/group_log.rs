@@ -6,10 +6,10 @@
 //! on any thread and with any subscriber. Errors and audit lines use `tracing` directly.
 
 use crate::env::{self, Instant, Worker, worker};
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_spec::GroupId;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 use tracing::{Dispatch, Span, dispatcher};
@@ -117,7 +117,7 @@ impl Summary {
 /// Never held while a line is written, which can block.
 fn bursts() -> MutexGuard<'static, BTreeMap<Key, Burst>> {
     static BURSTS: Mutex<BTreeMap<Key, Burst>> = Mutex::new(BTreeMap::new());
-    BURSTS.lock().unwrap_or_else(PoisonError::into_inner)
+    BURSTS.lock()
 }
 
 /// Adds a line to a summary if too many groups write it, and returns whether it did.

@@ -5,17 +5,14 @@ use crate::{
     keys::SecretKey,
     merkle, signing,
 };
+use parking_lot::{Mutex, MutexGuard};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_spec::{
     Index,
     sessions::{Client, SLOTS, Stamp},
     wire::body::{Numbered, Signature},
 };
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// An older floor is not used: the table may have forgotten what came behind it.
 const FLOOR_AGE_MAX: Duration = Duration::from_secs(5);
@@ -63,7 +60,7 @@ impl Unsigned<'_> {
     pub fn sign(self) -> (Slot, Vec<u8>) {
         let Self(slot, numbered) = self;
         let signed = slot.signer.as_ref().and_then(|signer| {
-            let mut it = signer.gathered.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut it = signer.gathered.lock();
             if it.unsigned.contains_key(&slot.stamp.slot) {
                 let (slots, leaves): (Vec<_>, _) =
                     std::mem::take(&mut it.unsigned).into_iter().unzip();
@@ -109,12 +106,7 @@ impl Sessions {
         let Unsigned(slot, numbered) = self.stamp(floor, command);
         if let Some(signer) = &slot.signer {
             let leaf = merkle::leaf(&signing::of_request(&numbered));
-            signer
-                .gathered
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .unsigned
-                .insert(slot.stamp.slot, leaf);
+            signer.gathered.lock().unsigned.insert(slot.stamp.slot, leaf);
         }
         Unsigned(slot, numbered)
     }
@@ -154,6 +146,6 @@ impl Sessions {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -1,14 +1,12 @@
 //! The tenant of each group in this process, so that the log's formatter can name it without every
 //! statement having to. No decision depends on it.
 
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_spec::{
     GroupId,
     tenant::{Policy, TENANT, TenantName},
 };
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, OnceLock},
-};
+use std::{collections::BTreeMap, sync::OnceLock};
 
 /// Names outlast their replicas, for the lines about a removal. Beyond this, the lowest id goes.
 const NAMES_MAX: usize = 100_000;
@@ -16,7 +14,7 @@ const NAMES_MAX: usize = 100_000;
 static NAMES: OnceLock<Mutex<BTreeMap<GroupId, TenantName>>> = OnceLock::new();
 
 fn names() -> Option<MutexGuard<'static, BTreeMap<GroupId, TenantName>>> {
-    NAMES.get()?.lock().ok()
+    NAMES.get().map(Mutex::lock)
 }
 
 /// Starts to record names. All nodes of the process must belong to one cluster.

@@ -1,7 +1,8 @@
 //! A node's [`Watermarks`], shared by the port, which exchanges them, and the store.
 
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_spec::watermark::Watermarks;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// Clones share the state.
 #[derive(Clone, Debug, Default)]
@@ -10,6 +11,6 @@ pub struct SharedWatermarks(Arc<Mutex<Watermarks>>);
 impl SharedWatermarks {
     /// The event loop takes this lock, so it must not be held during I/O.
     pub fn lock(&self) -> MutexGuard<'_, Watermarks> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

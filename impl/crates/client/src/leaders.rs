@@ -4,12 +4,10 @@
 //! connection, and only addresses that the application has configured are dialled for it.
 
 use super::{Shared, target::Target};
+use parking_lot::Mutex;
 use roadstead_rt::time::Instant;
 use roadstead_spec::NodeId;
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 /// Forwarded writes that are worth further connections. A client with a few requests opens none.
 const FORWARDS_MIN: u32 = 32;
@@ -23,7 +21,7 @@ pub(super) struct Detours(Mutex<(u32, Option<Instant>)>);
 impl Detours {
     /// Counts one, and returns whether it is time to connect.
     fn count(&self, interval: Duration) -> bool {
-        let (count, dialled) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (count, dialled) = &mut *self.0.lock();
         *count = count.saturating_add(1);
         let is_due = *count >= FORWARDS_MIN && dialled.is_none_or(|at| at.elapsed() >= interval);
         if is_due {

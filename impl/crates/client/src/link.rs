@@ -7,6 +7,7 @@
 
 use super::outcome::NoLink;
 use bytes::{Buf, Bytes, BytesMut};
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::close::CloseReason;
 use roadstead_net::port::{ReadHalf, Stream, TLS_ALERT, WriteHalf};
 use roadstead_rt::time::{Instant, timeout};
@@ -22,12 +23,7 @@ use roadstead_spec::{
         next_frame,
     },
 };
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     sync::{Notify, oneshot},
@@ -266,7 +262,7 @@ impl Link {
     /// A panic of another caller cannot leave the state half changed: no code under the lock calls
     /// out.
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     async fn run(self: Arc<Self>, stream: Stream, limits: Limits) {

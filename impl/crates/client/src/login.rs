@@ -1,9 +1,10 @@
 //! Authenticates a `kv` client. It sends no credentials until a group says that users are enabled.
 
 use super::{Consistency, GroupClient, KvFailure, ServiceClient};
+use parking_lot::RwLock;
 use roadstead_kv::{Asker, KvError, LoginAnswer};
 use roadstead_net::access::Credentials;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 /// Shared by the clones of a client.
 #[derive(Default)]
@@ -27,7 +28,7 @@ impl Login {
     }
 
     pub(super) fn asker(&self) -> Option<Arc<Asker>> {
-        self.asker.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.asker.read().clone()
     }
 
     /// Who asks after `refused` was not recognized; `None` if this client can name nobody else.
@@ -51,7 +52,7 @@ impl Login {
             None => nodes.first().and_then(GroupClient::certified_user).map(Asker::Certificate),
         };
         let asker = asker.map(Arc::new);
-        self.asker.write().unwrap_or_else(PoisonError::into_inner).clone_from(&asker);
+        self.asker.write().clone_from(&asker);
         Ok(asker)
     }
 }

@@ -4,6 +4,7 @@ use super::{
     discovery::Discovery, large::Large, link::Link, options::ClientOptions, outcome::NoLink,
     sessions::Sessions, target::Target,
 };
+use parking_lot::{Mutex, RwLock};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_base::env::random;
 use roadstead_net::port::{Address, Stream, tune};
@@ -18,7 +19,7 @@ use roadstead_spec::{
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError, RwLock,
+        Arc,
         atomic::{AtomicU32, Ordering},
     },
     time::Duration,
@@ -101,7 +102,7 @@ impl Nodes {
     }
 
     pub(super) fn of_group(&self, group: GroupId) -> Arc<OfGroup> {
-        let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = self.groups.lock();
         Arc::clone(groups.entry(group).or_insert_with(|| {
             Arc::new(OfGroup {
                 target: Target::new(),
@@ -114,12 +115,12 @@ impl Nodes {
 
     /// How many addresses are known.
     pub(super) fn len(&self) -> usize {
-        self.endpoints.read().unwrap_or_else(PoisonError::into_inner).len()
+        self.endpoints.read().len()
     }
 
     /// The address that `target` points at, with its position; `None` if there is none at all.
     pub(super) fn at(&self, target: &Target) -> Option<(usize, Arc<Endpoint>)> {
-        let endpoints = self.endpoints.read().unwrap_or_else(PoisonError::into_inner);
+        let endpoints = self.endpoints.read();
         let position = target.position(endpoints.len())?;
         endpoints.get(position).map(|endpoint| (position, Arc::clone(endpoint)))
     }
@@ -145,7 +146,7 @@ impl Nodes {
 
     /// The position of an address with an open link to `node`.
     pub(super) fn connected_to(&self, node: NodeId) -> Option<usize> {
-        let endpoints = self.endpoints.read().unwrap_or_else(PoisonError::into_inner);
+        let endpoints = self.endpoints.read();
         endpoints
             .iter()
             .position(|it| it.node.load(Ordering::Relaxed) == node.0 && it.open_link().is_some())
@@ -153,7 +154,7 @@ impl Nodes {
 
     /// The configured addresses that have led to `node`, or to no node yet.
     pub(super) fn configured_for(&self, node: NodeId) -> Vec<Arc<Endpoint>> {
-        let endpoints = self.endpoints.read().unwrap_or_else(PoisonError::into_inner);
+        let endpoints = self.endpoints.read();
         let configured = endpoints.iter().take(self.options.endpoints.len());
         configured
             .filter(|it| [0, node.0].contains(&it.node.load(Ordering::Relaxed)))
@@ -163,7 +164,7 @@ impl Nodes {
 
     /// Of a node's address, which is learned if it is new.
     pub(super) fn position_of(&self, node: NodeId, address: &str) -> Option<usize> {
-        let mut endpoints = self.endpoints.write().unwrap_or_else(PoisonError::into_inner);
+        let mut endpoints = self.endpoints.write();
         let is_it = |endpoint: &Arc<Endpoint>| endpoint.node.load(Ordering::Relaxed) == node.0;
         let known = endpoints
             .iter()
@@ -233,7 +234,7 @@ impl Nodes {
     }
 
     pub(super) fn draw<T>(&self, draw: impl FnOnce(&mut StdRng) -> T) -> T {
-        draw(&mut self.rng.lock().unwrap_or_else(PoisonError::into_inner))
+        draw(&mut self.rng.lock())
     }
 
     /// A wait of `backoff`, with jitter.
@@ -245,7 +246,7 @@ impl Nodes {
 impl Drop for Nodes {
     /// The last clone is gone: the links' tasks end.
     fn drop(&mut self) {
-        for endpoint in self.endpoints.get_mut().unwrap_or_else(PoisonError::into_inner) {
+        for endpoint in self.endpoints.get_mut() {
             if let Some(link) = endpoint.open_link() {
                 link.close("the client was dropped");
             }
@@ -265,11 +266,11 @@ impl Endpoint {
     }
 
     pub(super) fn open_link(&self) -> Option<Arc<Link>> {
-        let link = self.link.lock().unwrap_or_else(PoisonError::into_inner);
+        let link = self.link.lock();
         link.as_ref().filter(|link| link.is_open()).cloned()
     }
 
     fn set_link(&self, link: Arc<Link>) {
-        *self.link.lock().unwrap_or_else(PoisonError::into_inner) = Some(link);
+        *self.link.lock() = Some(link);
     }
 }

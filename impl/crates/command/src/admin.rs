@@ -1,10 +1,7 @@
 //! The client side of the admin API.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
@@ -163,18 +160,14 @@ impl Admin {
 
     /// Whether the last request to a node timed out. Asking it again costs another timeout.
     pub fn is_hung(&self, node: &HostPort) -> bool {
-        self.hung().contains(node)
+        self.hung.lock().contains(node)
     }
 
     /// The endpoints in the order in which to try them: hung ones come last.
     pub fn in_order(&self, options: &Endpoints) -> Vec<HostPort> {
-        let (mut nodes, hung) = (options.nodes(), self.hung());
+        let (mut nodes, hung) = (options.nodes(), self.hung.lock());
         nodes.sort_by_key(|node| hung.contains(node));
         nodes
-    }
-
-    fn hung(&self) -> MutexGuard<'_, BTreeSet<HostPort>> {
-        self.hung.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// `GET path` of one node.
@@ -311,10 +304,10 @@ impl Admin {
         work: impl Future<Output = Result<T, AdminError>>,
     ) -> Result<T, AdminError> {
         let Ok(answer) = tokio::time::timeout(self.timeout, work).await else {
-            self.hung().insert(endpoint.clone());
+            self.hung.lock().insert(endpoint.clone());
             return Err(unreachable(endpoint, format!("no response within {:?}", self.timeout)));
         };
-        self.hung().remove(endpoint);
+        self.hung.lock().remove(endpoint);
         answer
     }
 

@@ -1,11 +1,12 @@
 //! The options that say which nodes a command connects to, and how.
 
+use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
     str::FromStr,
+    sync::Arc,
     sync::atomic::{AtomicBool, Ordering},
-    sync::{Arc, Mutex},
     time::Duration,
 };
 

@@ -20,7 +20,7 @@ pub const GENESIS_BYTES_MAX: usize = 32 << 10;
 
 /// Returns the hexadecimal SHA-256 of `text`, as `sha256sum` prints it.
 pub fn genesis_sha256(text: &str) -> String {
-    hex::encode(&Sha256::digest(text))
+    hex::encode(Sha256::digest(text))
 }
 
 /// The text of a file, byte for byte, since its hash counts; of one that is too large, enough to

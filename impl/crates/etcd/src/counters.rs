@@ -5,11 +5,9 @@
 //! recovered may count from less. So the id stands for one lineage of one group.
 
 use super::answer::Answerer;
+use parking_lot::Mutex;
 use roadstead_spec::{GroupId, tenant::TenantId};
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 /// Spreads the bits of a group's number: 2^64 divided by the golden ratio.
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -63,7 +61,7 @@ struct Terms(Mutex<BTreeMap<GroupId, (u64, u64)>>);
 impl Terms {
     /// An answer names the term of its entry, which may be older than one that was named before.
     fn highest(&self, group: GroupId, cluster_id: u64, term: u64) -> u64 {
-        let mut terms = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut terms = self.0.lock();
         let known = terms.entry(group).or_insert((cluster_id, term));
         *known = (cluster_id, if known.0 == cluster_id { known.1.max(term) } else { term });
         known.1

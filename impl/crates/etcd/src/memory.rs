@@ -6,7 +6,8 @@ use axum::http::Request;
 use futures_util::StreamExt;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::{Body as HttpBody, Frame};
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use tonic::{Status, body::Body, codegen::StdError};
 
 use super::{error, passwords::Requester, protobuf::HEAD_BYTES};
@@ -59,7 +60,7 @@ impl Call {
     }
 
     pub(super) fn add(&self, bytes: usize) -> Result<(), Status> {
-        let mut permit = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut permit = self.0.lock();
         permit.add_fairly(bytes).map_err(error::exceeded)
     }
 }

@@ -177,19 +177,19 @@ mod tests {
     #[tokio::test]
     async fn a_tenant_waits_for_one_password_of_each_other_tenant() {
         let (passwords, order) =
-            (Passwords::new(None), Arc::new(std::sync::Mutex::new(Vec::new())));
+            (Passwords::new(None), Arc::new(parking_lot::Mutex::new(Vec::new())));
         let (queues, held) = (<[LoginQueue; 2]>::default(), passwords.turn.try_acquire().unwrap());
         let logins = [0, 0, 0, 1].map(|tenant| {
             let (by, order) = (passwords.of_tenant(&queues[tenant]), Arc::clone(&order));
             let note = move || {
-                order.lock().unwrap().push(tenant);
+                order.lock().push(tenant);
                 Ok(())
             };
             async move { Passwords::work(&by, note).await.unwrap() }
         });
         futures_util::future::join(futures_util::future::join_all(logins), async { drop(held) })
             .await;
-        assert_eq!(*order.lock().unwrap(), [0, 1, 0, 0]);
+        assert_eq!(*order.lock(), [0, 1, 0, 0]);
     }
 
     #[tokio::test]

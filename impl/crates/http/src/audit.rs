@@ -1,15 +1,11 @@
 //! Logs administrative requests with their callers: every attempt in the node's log, and the changes
 //! and operators' backups that succeed in the catalog too.
 
+use parking_lot::Mutex;
 use roadstead_node::Handle;
 use roadstead_rt::time::Instant;
 use roadstead_spec::GroupId;
-use std::{
-    cmp::Ordering,
-    net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{cmp::Ordering, net::SocketAddr, sync::Arc, time::Duration};
 
 /// A node adds at most so many entries to the catalog per window. A command for thousands of groups
 /// would otherwise keep the controller busy, and displace all older entries.
@@ -95,7 +91,7 @@ impl AuditLog {
     }
 
     fn append(&self, window: &Window, caller: &str, change: &str) {
-        let mut state = window.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = window.state.lock();
         if state.0.elapsed() >= WINDOW {
             *state = (Instant::now(), 0);
         }

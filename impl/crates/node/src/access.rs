@@ -2,7 +2,8 @@
 
 mod authentication;
 
-use crate::{Handle, Internal, NodeOptions, mutex::lock};
+use crate::{Handle, Internal, NodeOptions};
+use parking_lot::Mutex;
 use roadstead_base::catalog::{Catalog, Head};
 use roadstead_kv::{AuthError, Tokens};
 use roadstead_net::{
@@ -17,10 +18,7 @@ use roadstead_spec::{
     tenant::{TENANT, is_confirmed},
     version::Release,
 };
-use std::{
-    pin::Pin,
-    sync::{Arc, Mutex},
-};
+use std::{pin::Pin, sync::Arc};
 
 /// The common name of the certificate that comes with a new CA.
 const INITIAL_NAME: &str = "client";
@@ -149,7 +147,7 @@ impl Internal<'_> {
     /// Brings this node's copy of the catalog up to date, if it has one, and returns whether that has
     /// succeeded. The outcome counts for a few seconds, so that a repair does not wait for each request.
     pub async fn confirm_catalog(self) -> bool {
-        let last = || lock(&self.0.access.confirmation);
+        let last = || self.0.access.confirmation.lock();
         let recent = last().filter(|(at, _)| is_confirmed(Some(at.elapsed())));
         if let Some((_, is_current)) = recent {
             return is_current;

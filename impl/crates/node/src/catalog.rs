@@ -8,6 +8,7 @@ pub(crate) use copy::{LocalCopy, keep_saved};
 pub(crate) use journal::{Cursor, Inventory, Journal};
 
 use crate::{GroupOptions, NodeOptions};
+use parking_lot::Mutex;
 use roadstead_base::catalog::{Catalog, Head};
 use roadstead_config::CatalogOptions;
 use roadstead_spec::{
@@ -15,7 +16,7 @@ use roadstead_spec::{
     cluster::{CATALOG, FIRST_TENANT_GROUP, SharedSettings},
     version::Release,
 };
-use std::{collections::BTreeSet, sync::Mutex};
+use std::collections::BTreeSet;
 use tokio::sync::watch;
 
 /// A catalog takes the highest free id from this one down.

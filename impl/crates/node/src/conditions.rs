@@ -1,14 +1,14 @@
 //! Publishes the [`Condition`] of each member, so that handlers read it without asking the event
 //! loop, and raises the alarm `not_applying`.
 
-use crate::mutex::lock;
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::api_types::Alarm;
 use roadstead_rt::time::Instant;
 use roadstead_shard::{Condition, Trouble};
 use roadstead_spec::{GroupId, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
 };
 use tokio::sync::watch;
 
@@ -113,7 +113,7 @@ pub(crate) struct Published {
 
 impl Published {
     pub(crate) fn lock(&self) -> MutexGuard<'_, Conditions> {
-        lock(&self.current)
+        self.current.lock()
     }
 
     pub(crate) fn of(&self, group: GroupId) -> Option<Condition> {

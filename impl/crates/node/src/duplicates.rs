@@ -3,17 +3,13 @@
 //!
 //! The setting is not replicated: it changes only a response.
 
-use crate::{mutex::lock, options::Data};
+use crate::options::Data;
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::env::fs;
 use roadstead_rt::worker;
 use roadstead_spec::GroupId;
 use roadstead_store::{GroupRecord, record};
-use std::{
-    collections::BTreeSet,
-    io,
-    path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard},
-};
+use std::{collections::BTreeSet, io, path::PathBuf, sync::Arc};
 
 /// In the data directory.
 const FILE: &str = "contract-duplicates";
@@ -57,7 +53,7 @@ impl Settings {
     }
 
     fn accepting(&self) -> MutexGuard<'_, BTreeSet<Key>> {
-        lock(&self.accepting)
+        self.accepting.lock()
     }
 
     fn store(&self, groups: &BTreeSet<Key>) -> io::Result<()> {

@@ -1,6 +1,6 @@
 //! Raises the alarm for stalled flushes.
 
-use crate::mutex::lock;
+use parking_lot::Mutex;
 use roadstead_base::{
     api_types::Alarm,
     engine::Engine,
@@ -10,11 +10,7 @@ use roadstead_base::{
     },
 };
 use roadstead_spec::NodeId;
-use std::{
-    io,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
 /// A flush takes less than a second, but may have to wait for a compaction.
 const FLUSH_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -44,14 +40,14 @@ impl FlushWatch {
                 _ => {}
             }
             was_raised = alarm.is_some();
-            *lock(&shown) = alarm;
+            *shown.lock() = alarm;
             LOOK_EVERY
         })?;
         Ok(Self { alarm, _running: (stop, worker.joined()) })
     }
 
     pub(crate) fn alarm(&self) -> Option<Alarm> {
-        lock(&self.alarm).clone()
+        self.alarm.lock().clone()
     }
 }
 

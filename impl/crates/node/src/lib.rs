@@ -52,7 +52,6 @@ mod hooks;
 mod introductions;
 mod lifecycle;
 mod local_node;
-mod mutex;
 pub mod nuraft;
 mod nuraft_link;
 pub mod offline;

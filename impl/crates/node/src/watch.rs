@@ -3,12 +3,13 @@
 //! A listener gets the newest state, and no history. So one that never reads holds one state per
 //! group, and holds up nothing.
 
-use crate::{mutex::lock, options::GroupError};
+use crate::options::GroupError;
+use parking_lot::Mutex;
 use roadstead_shard::{Shard, Trouble};
 use roadstead_spec::{GroupId, Index, NodeId, Term};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Weak},
 };
 use tokio::sync::watch;
 
@@ -145,7 +146,7 @@ impl Events {
     /// stopped.
     pub async fn next(&mut self) -> Option<MemberState> {
         loop {
-            let state = lock(&self.unread).pop();
+            let state = self.unread.lock().pop();
             if state.is_some() || self.news.changed().await.is_err() {
                 return state;
             }
@@ -195,7 +196,7 @@ impl Listeners {
             return;
         }
         let state = MemberState::of(shard, node, group);
-        self.events.retain(|it| it.upgrade().map(|it| lock(&it).push(state.clone())).is_some());
+        self.events.retain(|it| it.upgrade().map(|it| it.lock().push(state.clone())).is_some());
         self.news.send_replace(());
         if let Some(watch) = self.watches.get(&group) {
             watch.send_if_modified(|old| std::mem::replace(old, state.clone()) != state);

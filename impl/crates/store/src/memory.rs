@@ -3,11 +3,12 @@
 
 use crate::prefix::Purpose;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
 use std::{
     collections::BTreeMap,
     ops::{Bound, Range},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 /// What a crash leaves of the batches that were never synced.
@@ -70,7 +71,7 @@ impl MemoryEngine {
     /// What the store finds at its next start: everything synced, and the survivors among the rest.
     /// This one is left as it is.
     pub fn crash(&self, survivors: Survivors) -> Self {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let keep = match survivors {
             Survivors::First(count) => count.min(inner.unsynced.len()),
             Survivors::All => inner.unsynced.len(),
@@ -86,25 +87,21 @@ impl MemoryEngine {
 
     /// From now on every commit and sync fails.
     pub fn fail(&self) {
-        self.lock().failing = true;
+        self.inner.lock().failing = true;
     }
 
     /// How many syncs there were.
     pub fn syncs(&self) -> u64 {
-        self.lock().syncs
+        self.inner.lock().syncs
     }
 
     /// How many batches a crash could lose.
     pub fn unsynced(&self) -> usize {
-        self.lock().unsynced.len()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock().unsynced.len()
     }
 
     fn view(&self) -> Arc<Items> {
-        self.lock().items.clone()
+        self.inner.lock().items.clone()
     }
 }
 
@@ -176,7 +173,7 @@ impl Items {
 
 impl Engine for MemoryEngine {
     fn commit(&self, batch: Batch, durability: Durability) -> Result<(), EngineError> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.check("commit")?;
         let durability = if inner.crashes { durability } else { Durability::Synced };
         let items = Arc::make_mut(&mut inner.items);
@@ -206,7 +203,7 @@ impl Engine for MemoryEngine {
     }
 
     fn sync(&self) -> Result<(), EngineError> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.check("sync")?;
         inner.sync();
         Ok(())
@@ -219,7 +216,7 @@ impl Engine for MemoryEngine {
 
 impl Read for MemoryEngine {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        Ok(self.lock().items.space(space).get(key).cloned())
+        Ok(self.inner.lock().items.space(space).get(key).cloned())
     }
 
     fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {

@@ -1,12 +1,13 @@
 //! An engine that reads through to another, and keeps its own writes in memory.
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
 use std::{
     cmp::Ordering,
     collections::BTreeMap,
     ops::{ControlFlow, Range},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 type Key = (Space, Bytes);
@@ -23,10 +24,6 @@ pub(crate) struct Overlay {
 impl Overlay {
     pub(crate) fn new(base: Arc<dyn Engine>) -> Self {
         Self { base, changes: Mutex::default() }
-    }
-
-    fn changes(&self) -> MutexGuard<'_, Arc<Changes>> {
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -67,12 +64,12 @@ fn merge<'a>(
 
 impl Read for Overlay {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let changed = self.changes().get(&(space, Bytes::copy_from_slice(key))).cloned();
+        let changed = self.changes.lock().get(&(space, Bytes::copy_from_slice(key))).cloned();
         changed.map_or_else(|| self.base.get(space, key), Ok)
     }
 
     fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
-        let all = Arc::clone(&self.changes());
+        let all = Arc::clone(&self.changes.lock());
         let changes = all.range(bounds(space, &range));
         merge(changes, Ordering::Greater, visit, |it| self.base.scan(space, range, it))
     }
@@ -83,7 +80,7 @@ impl Read for Overlay {
         range: Range<&[u8]>,
         visit: Visit<'_>,
     ) -> Result<(), EngineError> {
-        let all = Arc::clone(&self.changes());
+        let all = Arc::clone(&self.changes.lock());
         let changes = all.range(bounds(space, &range)).rev();
         merge(changes, Ordering::Less, visit, |it| self.base.scan_back(space, range, it))
     }
@@ -91,10 +88,12 @@ impl Read for Overlay {
 
 impl Engine for Overlay {
     fn commit(&self, batch: Batch, _: Durability) -> Result<(), EngineError> {
-        Arc::make_mut(&mut self.changes()).extend(batch.changes.into_iter().map(|it| match it {
-            Change::Put(space, key, value) => ((space, key), Some(value)),
-            Change::Delete(space, key) => ((space, key), None),
-        }));
+        Arc::make_mut(&mut self.changes.lock()).extend(batch.changes.into_iter().map(
+            |it| match it {
+                Change::Put(space, key, value) => ((space, key), Some(value)),
+                Change::Delete(space, key) => ((space, key), None),
+            },
+        ));
         Ok(())
     }
 
@@ -103,7 +102,7 @@ impl Engine for Overlay {
     }
 
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
-        let changes = Mutex::new(Arc::clone(&self.changes()));
+        let changes = Mutex::new(Arc::clone(&self.changes.lock()));
         Box::new(Self { base: Arc::clone(&self.base), changes })
     }
 }

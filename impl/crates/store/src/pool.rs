@@ -4,9 +4,9 @@
 //! them owns a [`Pool`], and the pools of a process exchange empty lists in batches.
 
 use crate::entry::Entry;
+use parking_lot::Mutex;
 use roadstead_base::answer::Answer;
 use roadstead_spec::Index;
-use std::sync::Mutex;
 
 /// A list with more capacity is freed: its allocation is shared by enough items.
 const CAPACITY_MAX: usize = 32;
@@ -40,7 +40,7 @@ impl<T> Pool<T> {
     /// Returns an empty list.
     pub fn take(&mut self) -> Vec<T> {
         if self.own.is_empty()
-            && let Ok(mut stock) = self.stock.try_lock()
+            && let Some(mut stock) = self.stock.try_lock()
         {
             let kept = stock.len().saturating_sub(BATCH);
             self.own.extend(stock.drain(kept..));
@@ -63,7 +63,7 @@ impl<T> Pool<T> {
         list.clear();
         self.own.push(list);
         if self.own.len() > BATCH {
-            match self.stock.try_lock().ok().filter(|stock| stock.len() < STOCK_MAX) {
+            match self.stock.try_lock().filter(|stock| stock.len() < STOCK_MAX) {
                 Some(mut stock) => stock.append(&mut self.own),
                 None => self.own.truncate(BATCH),
             }
@@ -94,7 +94,7 @@ mod tests {
         static STOCK: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
         let mut pool = Pool { own: Vec::new(), stock: &STOCK };
         (0..BATCH).for_each(|_| pool.put(vec![1]));
-        assert!(STOCK.lock().unwrap().is_empty());
+        assert!(STOCK.lock().is_empty());
         pool.put(vec![1]);
         assert!(pool.own.is_empty());
         assert_eq!(pool.collect([2, 3]), [2, 3]);

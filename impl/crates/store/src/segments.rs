@@ -29,6 +29,7 @@ use self::{
     writer::Writer,
 };
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::{
     engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit},
     env::{self, Worker, channel::Sender, fs, worker::Joined},
@@ -38,7 +39,7 @@ use std::{
     ops::Range,
     path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
 };
@@ -133,7 +134,7 @@ impl SegmentEngine {
     }
 
     fn wake_cleaner(&self) -> io::Result<()> {
-        let mut worker = lock(&self.worker);
+        let mut worker = self.worker.lock();
         let (wake, _) = match &mut *worker {
             Some(running) => running,
             absent => {
@@ -229,7 +230,7 @@ impl fmt::Debug for SegmentEngine {
 
 impl Shared {
     fn index(&self) -> MutexGuard<'_, Index> {
-        lock(&self.index)
+        self.index.lock()
     }
 
     fn segment_bytes(&self) -> u64 {
@@ -255,10 +256,6 @@ fn error(what: &'static str, dir: &Path, source: io::Error) -> EngineError {
         _ => source.into(),
     };
     EngineError { what, place: dir.display().to_string(), source }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@ use self::{
 };
 use crate::{advice::REPLACE, space::Disk};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use roadstead_base::{
     engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit},
     memory::{Databases, STATE_MEMTABLE_BYTES},
@@ -36,7 +37,6 @@ use std::{
     fmt, io,
     ops::Range,
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -101,17 +101,19 @@ impl Engine for StateEngine {
     }
 
     fn reclaim(&self, spare: u64) -> Result<(), EngineError> {
-        lock(&self.upkeep)
+        self.upkeep
+            .lock()
             .reclaim(&self.writer, spare)
             .map_err(self.failed("reclaim of disk space"))
     }
 
     fn tidy(&self, spare: u64) -> Result<Option<u64>, EngineError> {
-        lock(&self.upkeep).tidy(&self.writer, spare).map_err(self.failed("reclaim of disk space"))
+        self.upkeep.lock().tidy(&self.writer, spare).map_err(self.failed("reclaim of disk space"))
     }
 
     fn erase(&self, spare: u64) -> Result<bool, EngineError> {
-        lock(&self.upkeep)
+        self.upkeep
+            .lock()
             .erase(&self.writer, spare)
             .map_err(self.failed("erasure of deleted data"))
     }
@@ -174,10 +176,6 @@ fn check_change(change: &Change) -> fjall::Result<()> {
         return Err(io::Error::other("a key is empty, too long or reserved").into());
     }
     check_space(*space)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// An error of fjall, in words that tell an operator what to do.

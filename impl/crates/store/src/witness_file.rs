@@ -1,13 +1,9 @@
 //! The file I/O of the witness: on disk, or in memory for tests and simulation.
 
 use super::witness::FILE_BYTES;
+use parking_lot::Mutex;
 use roadstead_base::env::fs::{self, File, Mode};
-use std::{
-    fmt::Debug,
-    io,
-    path::Path,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{fmt::Debug, io, path::Path, sync::Arc};
 
 /// The file below the witness, so that a simulation can have its own. Offsets and lengths stay
 /// within [`FILE_BYTES`].
@@ -77,7 +73,7 @@ impl Default for MemoryFile {
 impl MemoryFile {
     /// What the next start finds: everything synced, and what was written since if `keep_unsynced`.
     pub fn crash(&self, keep_unsynced: bool) -> Self {
-        let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        let inner = self.inner.lock();
         let bytes = if keep_unsynced { &inner.now } else { &inner.durable };
         let inner = MemoryInner { now: bytes.clone(), durable: bytes.clone(), failing: false };
         Self { inner: Arc::new(Mutex::new(inner)) }
@@ -85,13 +81,13 @@ impl MemoryFile {
 
     /// From now on every write and sync fails.
     pub fn fail(&self) {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner).failing = true;
+        self.inner.lock().failing = true;
     }
 }
 
 impl WitnessFile for MemoryFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        let inner = self.inner.lock();
         let from = inner
             .now
             .get(offset as usize..offset as usize + buffer.len())
@@ -101,7 +97,7 @@ impl WitnessFile for MemoryFile {
     }
 
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut inner = self.inner.lock();
         if inner.failing {
             return Err(io::Error::other("told to fail"));
         }
@@ -114,7 +110,7 @@ impl WitnessFile for MemoryFile {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut inner = self.inner.lock();
         if inner.failing {
             return Err(io::Error::other("told to fail"));
         }

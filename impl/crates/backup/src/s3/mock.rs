@@ -1,11 +1,12 @@
 //! An S3 server on loopback that injects faults. It checks access key ids but not signatures;
 //! `conformance/drill` runs against a real server.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     io::{self, BufRead, BufReader, Read, Write},
     net::{TcpListener, TcpStream},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
     thread,
 };
 
@@ -57,7 +58,7 @@ impl Mock {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
+        self.state.lock()
     }
 
     /// Applies a fault to the next `times` requests whose head contains `pattern`.
@@ -118,8 +119,8 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>) -> io::Result<()> {
     request.body = vec![0; request.header("content-length").map_or(0, |it| it.parse().unwrap())];
     reader.read_exact(&mut request.body)?;
 
-    let fault = state.lock().unwrap().next_fault(&request);
-    let response = state.lock().unwrap().respond(request, fault);
+    let fault = state.lock().next_fault(&request);
+    let response = state.lock().respond(request, fault);
     let half = &response[..response.len() / 2];
     match fault {
         Some(Fault::Disconnect) => stream.write_all(half),

@@ -2,9 +2,10 @@
 //! the workers of a pool can share a receiver.
 
 use super::signal::Signal;
+use parking_lot::Mutex;
 use std::{
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    sync::{Arc, mpsc},
     time::Duration,
 };
 
@@ -79,28 +80,24 @@ pub struct Receiver<T> {
 impl<T> Receiver<T> {
     /// Receives without waiting.
     pub fn try_recv(&self) -> Result<T, TryRecvError> {
-        self.lock().try_recv().inspect(|_| self.signal.iter().for_each(Signal::notify))
+        self.shared.lock().try_recv().inspect(|_| self.signal.iter().for_each(Signal::notify))
     }
 
     /// Waits for a message.
     pub fn recv(&self) -> Result<T, RecvError> {
-        let Some(signal) = &self.signal else { return self.lock().recv() };
+        let Some(signal) = &self.signal else { return self.shared.lock().recv() };
         signal.wait(None, || self.poll()).flatten().ok_or(RecvError)
     }
 
     /// Waits for a message, for a limited time.
     pub fn recv_timeout(&self, timeout: Duration) -> Result<T, RecvTimeoutError> {
-        let Some(signal) = &self.signal else { return self.lock().recv_timeout(timeout) };
+        let Some(signal) = &self.signal else { return self.shared.lock().recv_timeout(timeout) };
         let ready = signal.wait(Some(timeout), || self.poll()).ok_or(RecvTimeoutError::Timeout)?;
         ready.ok_or(RecvTimeoutError::Disconnected)
     }
 
     fn poll(&self) -> Option<Option<T>> {
         Some(self.try_recv()).filter(|it| !matches!(it, Err(TryRecvError::Empty))).map(Result::ok)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, mpsc::Receiver<T>> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,11 +1,8 @@
 //! How simulated workers wait for each other. Real threads block in the standard library instead.
 
 use super::{Instant, simulator};
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::Waker,
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{sync::Arc, task::Waker, time::Duration};
 
 /// The workers that wait for a change. Dropping a clone counts as one, since it may close a channel.
 #[derive(Clone, Debug)]
@@ -18,7 +15,7 @@ impl Signal {
     }
 
     pub(super) fn notify(&self) {
-        self.waiting().drain(..).for_each(Waker::wake);
+        self.0.lock().drain(..).for_each(Waker::wake);
     }
 
     /// Repeats `attempt` after each notification, until it succeeds or the time is over.
@@ -42,14 +39,10 @@ impl Signal {
     fn park(&self, deadline: Option<Instant>) -> bool {
         simulator().is_some_and(|simulator| {
             let waker = simulator.waker();
-            self.waiting().retain(|it| !it.will_wake(&waker));
-            self.waiting().push(waker);
+            self.0.lock().retain(|it| !it.will_wake(&waker));
+            self.0.lock().push(waker);
             simulator.park(deadline)
         })
-    }
-
-    fn waiting(&self) -> MutexGuard<'_, Vec<Waker>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

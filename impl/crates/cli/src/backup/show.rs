@@ -98,7 +98,7 @@ impl Saved {
             applied: header.applied,
             saved_at: rfc3339(header.saved_at),
             bytes: totals.bytes,
-            sha256: hex::encode(&totals.sha256),
+            sha256: hex::encode(totals.sha256),
         }
     }
 }

@@ -94,7 +94,7 @@ fn import(args: &Args) -> Result<(u64, Imported), Failure> {
     let plan = args.reading.plan(file, source)?;
     let token = args.initial_cluster_token.clone().unwrap_or_default();
     let mut imported = load(&folder, reservation, &plan, peers, token)?;
-    imported.sha256 = hex::encode(&sha256.unwrap_or(plan.begin(0).first));
+    imported.sha256 = hex::encode(sha256.unwrap_or(plan.begin(0).first));
     folder.finish_import(&imported)?;
     Ok((plan.items(0), imported))
 }

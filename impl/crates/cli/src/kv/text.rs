@@ -49,12 +49,11 @@ impl Encoding {
 
 #[cfg(test)]
 mod tests {
-    use super::{Encoding, hex};
+    use super::Encoding;
 
     #[test]
     fn hexadecimal_reads_back_and_nothing_else_is_taken_for_it() {
         assert_eq!(Encoding::Hex.read("00fFa1").unwrap().as_ref(), [0, 0xff, 0xa1]);
-        assert_eq!(hex::encode(&[0, 0xff, 0xa1]), "00ffa1");
         for bad in ["0", "0g", "é", " 0", "+0"] {
             assert!(Encoding::Hex.read(bad).is_err(), "{bad:?}");
         }

@@ -17,6 +17,7 @@ use super::{
 };
 use bytes::Bytes;
 use epoch::Known;
+use parking_lot::Mutex;
 use roadstead_base::signing::Verifier;
 use roadstead_rt::{
     spawn,
@@ -24,10 +25,7 @@ use roadstead_rt::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 use roadstead_spec::{GroupId, Index, pbft, wire::body::Operation};
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 use tally::Tally;
 use tokio::sync::watch;
 
@@ -230,7 +228,7 @@ impl Shared {
             let missing = tally.missing();
             match timeout(self.options.timeout / HEDGE_PARTS, asked.join_next()).await {
                 Ok(Some(Ok((member, end)))) => {
-                    let mut verifier = self.verifier.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut verifier = self.verifier.lock();
                     tally.hear(&mut verifier, member, end.into());
                 }
                 Err(_) if missing > 0 => silent += 1,

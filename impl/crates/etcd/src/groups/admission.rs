@@ -2,14 +2,12 @@
 
 use super::{Groups, Tenancy, query};
 use crate::{asked::Asked, error};
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_kv::{NodeRequest, tenant::envelop};
 use roadstead_node::router::Scope;
 use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::tenant::{Caller, Credential, Denial, Doubt, Verdict, is_confirmed};
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 use tonic::Status;
 
 /// How often an open stream checks its client against the local catalog.
@@ -32,7 +30,7 @@ struct Confirmed {
 
 impl Confirmation {
     fn lock(&self) -> MutexGuard<'_, Confirmed> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -13,12 +13,13 @@ mod watches;
 pub(super) use self::watches::WatchLimits;
 
 use crate::{error, memory::Accounts, offload, passwords::Requester};
+use parking_lot::Mutex;
 use roadstead_node::tenants::{Allowance, Limit, Slot, Throttle};
 use roadstead_rt::time::timeout;
 use roadstead_spec::tenant::Fingerprint;
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -163,7 +164,7 @@ impl Limiter {
         if self.is_guest() {
             return Ok(());
         }
-        let mut slot = self.slot.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.slot.lock();
         let kept = slot.take().filter(|it| method == RENEWAL || !it.is_surplus());
         *slot = kept.or_else(|| self.allowance.open_connection(self.certificate));
         if slot.is_some() || method == RENEWAL {

@@ -6,6 +6,7 @@ use crate::{
     groups::{Groups, QUORUM_WAIT},
 };
 use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
 use roadstead_backup::{EtcdInput, Fault, SnapshotOwner, write_etcd_snapshot};
 use roadstead_kv::{AuthRequest, Request};
 use roadstead_node::{Chunks, Handle};
@@ -13,11 +14,7 @@ use roadstead_proto::etcdserverpb::SnapshotResponse;
 use roadstead_rt::worker::Executor;
 use roadstead_shard::Trouble;
 use roadstead_spec::{GroupId, wire::body::Consistency};
-use std::{
-    collections::BTreeSet,
-    fmt::Display,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeSet, fmt::Display, sync::Arc};
 use tonic::{
     Code, Status,
     codegen::{BoxStream, tokio_stream::wrappers::ReceiverStream},
@@ -35,7 +32,7 @@ struct SnapshotPermit(Arc<TenantSnapshots>, GroupId);
 
 impl TenantSnapshots {
     fn admit(self: &Arc<Self>, group: GroupId) -> Result<SnapshotPermit, Status> {
-        let mut groups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = self.0.lock();
         let has_room = groups.len() < TENANT_SNAPSHOTS_MAX && groups.insert(group);
         has_room
             .then(|| SnapshotPermit(Arc::clone(self), group))
@@ -45,7 +42,7 @@ impl TenantSnapshots {
 
 impl Drop for SnapshotPermit {
     fn drop(&mut self) {
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.1);
+        self.0.0.lock().remove(&self.1);
     }
 }
 

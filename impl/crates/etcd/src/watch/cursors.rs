@@ -4,12 +4,13 @@
 //! a watch that it does not match.
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rb_interval_map::{Interval, IntervalMap};
 use roadstead_spec::watch::{Cursor, Source, Window};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Bound,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 use tokio::sync::Notify;
 
@@ -23,7 +24,7 @@ pub(super) struct Waker {
 impl Waker {
     /// Wakes the stream for one of its watches.
     pub(super) fn wake(&self, watch: i64) {
-        self.woken.lock().unwrap_or_else(PoisonError::into_inner).insert(watch);
+        self.woken.lock().insert(watch);
         self.notify.notify_one();
     }
 
@@ -39,14 +40,14 @@ impl Waker {
 
     /// Takes one that was woken: the next one behind `last`, so that all have their turn.
     pub(super) fn take(&self, last: i64) -> Option<i64> {
-        let mut woken = self.woken.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut woken = self.woken.lock();
         let next = woken.range((Bound::Excluded(last), Bound::Unbounded)).next().copied();
         next.map(|id| woken.take(&id)).unwrap_or_else(|| woken.pop_first())
     }
 
     /// Whether nothing is to be sent.
     pub(super) fn is_quiet(&self) -> bool {
-        self.woken.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+        self.woken.lock().is_empty()
     }
 }
 

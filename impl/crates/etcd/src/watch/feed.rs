@@ -15,6 +15,7 @@ use super::{
     remote,
     scan::Scans,
 };
+use parking_lot::Mutex;
 use roadstead_base::env::batch_size;
 use roadstead_kv::{ChangesRequest, KvError, NodeRequest};
 use roadstead_node::router::Scope;
@@ -22,10 +23,7 @@ use roadstead_spec::{
     GroupId,
     watch::{Source, Window},
 };
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::VecDeque, sync::Arc};
 use tokio::sync::Notify;
 use tonic::Status;
 
@@ -103,28 +101,24 @@ impl Feed {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Who answers, with the newest revision that was read.
     pub(super) fn now(&self) -> (Answerer, i64) {
-        let state = self.lock();
+        let state = self.state.lock();
         (state.from, state.window.through)
     }
 
     /// Whether the feed ends its watches itself, with a reason of its own.
     pub(super) fn is_ending(&self) -> bool {
-        self.lock().is_ending
+        self.state.lock().is_ending
     }
 
     /// Makes failed watches wait for the reason that [`Self::end`] will give.
     pub(super) fn begin_ending(&self) {
-        self.lock().is_ending = true;
+        self.state.lock().is_ending = true;
     }
 
     pub(super) fn has_ended(&self) -> bool {
-        self.lock().ended.is_some()
+        self.state.lock().ended.is_some()
     }
 
     /// Why a watch ends whose step has failed. If the group has gone meanwhile, the feed finds out
@@ -133,12 +127,12 @@ impl Feed {
         if self.is_ending() {
             self.reached(i64::MAX).await;
         }
-        self.lock().ended.clone().unwrap_or(failed)
+        self.state.lock().ended.clone().unwrap_or(failed)
     }
 
     /// A number that changes with the users, and with a tenant's policy. All watches are woken then.
     pub(super) fn users(&self) -> u64 {
-        self.lock().users
+        self.state.lock().users
     }
 
     /// Adds a watch from a revision on.
@@ -149,20 +143,20 @@ impl Feed {
         with_previous: bool,
         stream: (Arc<Waker>, i64),
     ) -> CursorId {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.want_previous += usize::from(with_previous);
         state.cursors.add(wanted, start, stream)
     }
 
     pub(super) fn remove(&self, cursor: CursorId, with_previous: bool) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.want_previous -= usize::from(with_previous);
         state.cursors.remove(cursor);
     }
 
     /// What a watch that was woken does next. It has sent what it got before.
     pub(super) fn step(&self, cursor: CursorId, with_previous: bool) -> Step {
-        let state = &mut *self.lock();
+        let state = &mut *self.state.lock();
         let from = match state.cursors.poll(cursor, state.window) {
             None => return state.ended.clone().map_or(Step::Rest, Step::Ended),
             Some(Source::Store(from)) => return Step::Store { from },
@@ -179,18 +173,18 @@ impl Feed {
 
     /// The watch has got everything up to this revision from the store.
     pub(super) fn sent(&self, cursor: CursorId, through: i64) {
-        self.lock().cursors.sent(cursor, through);
+        self.state.lock().cursors.sent(cursor, through);
     }
 
     /// Whether the watch needs no further step until it is woken.
     pub(super) fn rests(&self, cursor: CursorId) -> bool {
-        let state = &mut *self.lock();
+        let state = &mut *self.state.lock();
         state.cursors.poll(cursor, state.window).is_none() && state.ended.is_none()
     }
 
     /// Who answers, and the revision of a progress notification, if the watch may have one.
     pub(super) fn progress(&self, cursor: CursorId) -> Option<(Answerer, i64)> {
-        let state = self.lock();
+        let state = self.state.lock();
         Some((state.from, state.cursors.progress(cursor, state.window)?))
     }
 
@@ -199,7 +193,7 @@ impl Feed {
         let is_behind = |state: &State| state.window.through < revision && state.ended.is_none();
         loop {
             let moved = self.moved.notified();
-            if !is_behind(&self.lock()) {
+            if !is_behind(&self.state.lock()) {
                 return;
             }
             moved.await;
@@ -214,13 +208,13 @@ impl Feed {
     /// The [stamp](Self::users) of the users, if the feed [is local](Self::is_local). That of a node
     /// without a replica never is: the node can get one at any time, and it starts out behind.
     pub(super) fn local_users(&self) -> Option<u64> {
-        let state = self.lock();
+        let state = self.state.lock();
         (self.asked.scope == Scope::Members && state.ahead.is_none()).then_some(state.users)
     }
 
     /// The next revision to read, and whether previous values are wanted.
     pub(super) fn next(&self) -> (i64, bool) {
-        let state = self.lock();
+        let state = self.state.lock();
         (state.window.through + 1, state.want_previous > 0)
     }
 
@@ -234,7 +228,7 @@ impl Feed {
         let Wanted { key, range_end } = wanted.clone();
         let request = ChangesRequest { key, range_end, from, prev_kv };
         let (through, serializable) = {
-            let state = self.lock();
+            let state = self.state.lock();
             (state.window.through, state.ahead.is_none())
         };
         let fetch = || self.fetch(groups, request.clone(), serializable);
@@ -272,7 +266,7 @@ impl Feed {
 
     /// Decodes changes that may come from another replica.
     pub(super) fn received(&self, answered: &Answered, prev_kv: bool) -> Result<Changes, Status> {
-        let (changes, mut state) = (Changes::decode(answered, prev_kv)?, self.lock());
+        let (changes, mut state) = (Changes::decode(answered, prev_kv)?, self.state.lock());
         if self.asked.scope == Scope::Members
             && state.ahead.is_none_or(|(revision, _)| revision <= changes.revision)
         {
@@ -294,7 +288,7 @@ impl Feed {
         };
         let newest = changes.revision;
         if serializable {
-            self.lock().ahead.take_if(|it| it.0 < newest || *it == (newest, changes.users));
+            self.state.lock().ahead.take_if(|it| it.0 < newest || *it == (newest, changes.users));
         }
         // A replica that is still behind the window has older users than the events in it.
         if !serializable || self.is_local() || self.now().1 < newest {
@@ -306,7 +300,7 @@ impl Feed {
     /// Moves the window over changes that begin at its end.
     pub(super) fn advance(&self, feeds: &Feeds, changes: Changes) {
         let (newest, share) = (changes.revision, feeds.share());
-        let state = &mut *self.lock();
+        let state = &mut *self.state.lock();
         state.from = changes.from;
         if std::mem::replace(&mut state.users, changes.users) != changes.users {
             state.cursors.wake_all();
@@ -322,7 +316,7 @@ impl Feed {
 
     /// Nothing more will come: the group is not here any more, or the node ends.
     pub(super) fn end(&self, why: Status) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.ended = Some(why);
         state.cursors.wake_all();
         self.moved.notify_waiters();

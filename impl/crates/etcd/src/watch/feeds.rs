@@ -8,6 +8,7 @@ use super::{
     local, remote,
     scan::Scan,
 };
+use parking_lot::Mutex;
 use roadstead_base::{
     env::batch_size,
     flow::AtomicQuota,
@@ -18,7 +19,7 @@ use roadstead_node::router::Scope;
 use roadstead_spec::GroupId;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 use tonic::Status;
 
@@ -65,7 +66,7 @@ impl Feeds {
             read(groups, &asked.by_node(), group, NodeRequest::UsersVersion, true)
                 .await?
                 .decode()?;
-        let mut feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut feeds = self.all.lock();
         feeds.retain(|_, feed| feed.strong_count() > 0);
         if let Some(feed) = running(&feeds, group) {
             return Ok(feed); // another stream was faster
@@ -92,13 +93,13 @@ impl Feeds {
     }
 
     fn known(&self, group: GroupId) -> Option<Arc<Feed>> {
-        let feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let feeds = self.all.lock();
         running(&feeds, group)
     }
 
     /// Bytes that each feed may keep.
     pub(super) fn share(&self) -> usize {
-        let feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner).len();
+        let feeds = self.all.lock().len();
         batch_size(512, (WATCH_CACHE_BYTES_MAX / feeds.max(1)).max(FEED_BYTES_MIN))
     }
 }

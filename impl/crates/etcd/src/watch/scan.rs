@@ -5,10 +5,11 @@
 use super::{
     super::groups::Groups, changes::Changes, cursors::Wanted, feed::Feed, message::Events,
 };
+use parking_lot::Mutex;
 use roadstead_base::flow::{Account, Permit};
 use std::{
     collections::{BTreeMap, VecDeque, btree_map::Entry},
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 use tonic::Status;
 
@@ -52,7 +53,7 @@ struct Page {
 impl Scans {
     /// The scan of a subject. If there is none, its pages will be charged to `account`.
     pub(super) fn join(&self, subject: Subject, account: Account) -> Arc<Scan> {
-        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.0.lock();
         if let Some(scan) = running.get(&subject).and_then(Weak::upgrade) {
             return scan;
         }
@@ -65,7 +66,7 @@ impl Scans {
 
 impl Drop for Scan {
     fn drop(&mut self) {
-        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.running.lock();
         if let Entry::Occupied(entry) = running.entry(self.subject.clone())
             && entry.get().strong_count() == 0
         {
@@ -147,6 +148,6 @@ mod tests {
         assert_eq!(ends, [None, Some(19), Some(29), Some(29), None]);
         assert_eq!(end(&other, 10), None);
         drop((first, second, other));
-        assert_eq!((quota.available(), scans.0.lock().unwrap().len()), (4 * PAGE_BYTES, 0));
+        assert_eq!((quota.available(), scans.0.lock().len()), (4 * PAGE_BYTES, 0));
     }
 }

@@ -164,12 +164,12 @@ pub(super) async fn group(
     State(handle): State<Handle>,
     Path(id): Path<String>,
 ) -> Answer<GroupDetail> {
-    let (id, reports) = (group_id(&id)?, std::sync::Mutex::new(Vec::new()));
+    let (id, reports) = (group_id(&id)?, parking_lot::Mutex::new(Vec::new()));
     let mut responses = Responses::collect(&handle, async |peer| {
         let member = handle.internal().surveys().member_report(peer, id).await?;
         let summaries = member.iter().map(|it| it.summary.clone()).collect();
-        if let (Some(member), Ok(mut reports)) = (member, reports.lock()) {
-            reports.push((peer, member));
+        if let Some(member) = member {
+            reports.lock().push((peer, member));
         }
         Ok(summaries)
     })
@@ -177,7 +177,7 @@ pub(super) async fn group(
     responses.ask_controller(&handle).await;
     let (survey, verdict) = responses.judge(&handle, Some(id));
     let Responses { own, nodes, .. } = responses;
-    let reports = reports.into_inner().unwrap_or_default().into_iter();
+    let reports = reports.into_inner().into_iter();
     let reports = reports.map(|(peer, it)| (peer.map_or(own, |peer| peer.0), it)).collect();
     let record =
         handle.internal().with_catalog(|it| it.intent.groups().get(&id).cloned()).flatten();

@@ -2,6 +2,7 @@
 //! size of the data folder.
 
 use futures_util::future::join_all;
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_node::{Handle, NoReport};
 use roadstead_rt::time::Instant;
 use roadstead_spec::NodeId;
@@ -9,7 +10,7 @@ use roadstead_store::stats::Histogram;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -131,7 +132,7 @@ impl EtcdMeter {
     }
 
     pub(super) fn peers(&self) -> MutexGuard<'_, BTreeMap<u32, Peer>> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.peers.lock()
     }
 
     /// Each scrape measures once, so a node that nobody scrapes sends no pings.

@@ -8,6 +8,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use http_body_util::BodyExt;
+use parking_lot::Mutex;
 use roadstead_base::{
     api_types::ErrorCode,
     call::Call,
@@ -19,7 +20,7 @@ use roadstead_shard::Operation;
 use roadstead_spec::GroupId;
 use roadstead_spec::wire::body::Consistency;
 use serde::{Serialize, de::DeserializeOwned};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// What one request may take of the memory of all.
 const REQUEST_BYTES_MAX: usize = 64 << 20;
@@ -82,13 +83,9 @@ impl Group {
         Self::new(Arc::clone(&self.host), self.id, self.visitor.clone())
     }
 
-    fn spent(&self) -> MutexGuard<'_, Result<(Permit, usize), Unserved>> {
-        self.spent.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Takes memory until the request ends.
     pub(super) fn spend(&self, bytes: usize) -> Result<(), Unserved> {
-        let mut spent = self.spent();
+        let mut spent = self.spent.lock();
         let (permit, sum) = spent.as_mut().map_err(|why| why.clone())?;
         *sum = sum.saturating_add(bytes);
         let granted = if *sum > REQUEST_BYTES_MAX {
@@ -101,7 +98,7 @@ impl Group {
 
     /// Gives all back: a subscription goes on with its next answer.
     pub(super) fn renew(&self) {
-        *self.spent() = Ok((self.visitor.memory.permit(), 0));
+        *self.spent.lock() = Ok((self.visitor.memory.permit(), 0));
     }
 
     /// Takes memory until the result is dropped.
@@ -135,7 +132,7 @@ impl Group {
         let response =
             roadstead_shard::Response::from(handle.internal().send(target, operation).await);
         if let roadstead_shard::Response::Rejected(Rejection::AnswerTooLarge { .. }) = response {
-            *self.spent() = Err(Unserved::TooLarge);
+            *self.spent.lock() = Err(Unserved::TooLarge);
             return Err(Unserved::TooLarge);
         }
         let answer = response.answer()?;

@@ -6,14 +6,12 @@ use crate::{
     jwt::{self, Jwt},
     users::{Asker, token},
 };
+use parking_lot::Mutex;
 use roadstead_base::env::clock::unix_time;
 use sha2::{Digest, Sha256};
 use std::{
     collections::BTreeMap,
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
     time::Duration,
 };
 
@@ -58,7 +56,7 @@ impl Tokens {
     /// has issued others, they count as issued now.
     pub fn enable(&self, has_issued: bool) {
         let untimed = has_issued.then(|| unix_time().as_secs());
-        self.uses.lock().unwrap_or_else(PoisonError::into_inner).untimed = untimed;
+        self.uses.lock().untimed = untimed;
         self.is_enabled.store(true, Relaxed);
     }
 
@@ -87,7 +85,7 @@ impl Tokens {
     fn renew_at(&self, text: &str, now: u64) -> bool {
         let (key, is_recent) =
             (Sha256::digest(text).into(), |at| now.saturating_sub(at) <= self.ttl);
-        let mut uses = self.uses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut uses = self.uses.lock();
         let Some(issued) = token::claimed_time(text).or(uses.untimed) else { return false };
         if now.abs_diff(uses.swept) > self.ttl {
             uses.last.retain(|_, at| is_recent(*at));
@@ -129,8 +127,8 @@ mod tests {
         for n in 0..=REMEMBERED_MAX {
             tokens.renew_at(&format!("61.1.1300.{n}"), 1300);
         }
-        assert_eq!(tokens.uses.lock().unwrap().last.len(), REMEMBERED_MAX);
+        assert_eq!(tokens.uses.lock().last.len(), REMEMBERED_MAX);
         assert!(tokens.renew_at("61.1.1000.aa", 1500) && tokens.renew_at("61.1.1000.aa", 1700));
-        assert_eq!(tokens.uses.lock().unwrap().last.len(), 1);
+        assert_eq!(tokens.uses.lock().last.len(), 1);
     }
 }

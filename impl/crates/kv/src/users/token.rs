@@ -18,7 +18,7 @@ impl Token {
     /// The token as text: three parts that HTTP headers take.
     pub(super) fn sign(&self, secret: &[u8; 32]) -> String {
         let says = format!("{}.{}", hex::encode(self.user.as_bytes()), self.password);
-        let signature = hex::encode(&signer(secret, &says).finalize().into_bytes());
+        let signature = hex::encode(signer(secret, &says).finalize().into_bytes());
         format!("{says}.{signature}")
     }
 
@@ -41,7 +41,7 @@ pub(crate) fn with_time(text: &str, issued: u64) -> Option<String> {
     let (says, signature) = text.rsplit_once('.')?;
     let (says, key) = (format!("{says}.{issued}"), hex::decode(signature).ok()?);
     let signature = signer(key[..].try_into().ok()?, &says).finalize().into_bytes();
-    Some(format!("{says}.{}", hex::encode(&signature)))
+    Some(format!("{says}.{}", hex::encode(signature)))
 }
 
 pub(crate) fn claimed_time(text: &str) -> Option<u64> {

@@ -4,13 +4,14 @@
 //! two, which knows no sockets; this file moves its records.
 
 use bytes::BufMut;
+use parking_lot::Mutex;
 use roadstead_rt::tcp::{self, Socket, TcpStream};
 use std::{
     fmt,
     future::poll_fn,
     io::{self, ErrorKind, IoSlice, Read, Write},
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll, ready},
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
@@ -190,7 +191,7 @@ impl ReadHalf {
         let Self { tcp, cipher } = self;
         let Some(cipher) = cipher else { return tcp.read_buf(buffer).await };
         poll_fn(|cx| {
-            let cipher = &mut **lock(cipher);
+            let cipher = &mut **cipher.lock();
             let read = poll_plain(cipher, tcp, cx, &mut |bytes| {
                 let count = bytes.len().min(buffer.remaining_mut());
                 buffer.put_slice(bytes.get(..count).unwrap_or_default());
@@ -215,7 +216,7 @@ impl WriteHalf {
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match &self.cipher {
             None => self.tcp.try_write(bytes),
-            Some(cipher) => write_some(&mut **lock(cipher), &*self.tcp, &[IoSlice::new(bytes)]),
+            Some(cipher) => write_some(&mut **cipher.lock(), &*self.tcp, &[IoSlice::new(bytes)]),
         }
     }
 
@@ -223,20 +224,20 @@ impl WriteHalf {
     pub(crate) fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         match &self.cipher {
             None => self.tcp.try_write_vectored(slices),
-            Some(cipher) => write_some(&mut **lock(cipher), &*self.tcp, slices),
+            Some(cipher) => write_some(&mut **cipher.lock(), &*self.tcp, slices),
         }
     }
 
     /// Whether bytes that were taken still wait here.
     pub(crate) fn holds_bytes(&self) -> bool {
-        self.cipher.as_ref().is_some_and(|cipher| lock(cipher).holds_bytes())
+        self.cipher.as_ref().is_some_and(|cipher| cipher.lock().holds_bytes())
     }
 
     /// Sends of them as many as go without waiting.
     pub(crate) fn try_flush(&self) -> io::Result<()> {
         match &self.cipher {
             None => Ok(()),
-            Some(cipher) => send_some(&mut **lock(cipher), &*self.tcp),
+            Some(cipher) => send_some(&mut **cipher.lock(), &*self.tcp),
         }
     }
 
@@ -258,16 +259,11 @@ impl WriteHalf {
     /// Tells the other end that nothing more comes.
     pub(crate) fn end_of_stream(&self) -> io::Result<()> {
         if let Some(cipher) = &self.cipher {
-            lock(cipher).finish();
+            cipher.lock().finish();
             let _ = self.try_flush();
         }
         self.tcp.shutdown_write()
     }
-}
-
-/// No code under the lock can leave a session half changed: one that fails stays failed.
-fn lock(cipher: &Shared) -> MutexGuard<'_, Box<dyn Cipher>> {
-    cipher.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Shows decrypted bytes to `take`, which returns how many it has room for, until it has no more or

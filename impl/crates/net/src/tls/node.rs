@@ -14,11 +14,12 @@ use super::{
     tenant::{Selectors, Tenancy, TenantCertificate},
 };
 use crate::port::Cipher;
+use parking_lot::Mutex;
 use roadstead_base::{close::CloseReason, env::worker::Repeating, settings::HostPort};
 use roadstead_rt::tcp::Socket;
 use roadstead_spec::NodeId;
 use rustls::{ClientConnection, Connection, ServerConnection, pki_types::ServerName};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 /// A node's TLS state, shared by all clones. The threads that perform handshakes and reload the
@@ -81,11 +82,11 @@ impl Current {
     }
 
     pub(super) fn get(&self) -> Arc<Credentials> {
-        Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.lock())
     }
 
     pub(super) fn set(&self, credentials: Credentials) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(credentials);
+        *self.0.lock() = Arc::new(credentials);
     }
 }
 

@@ -1,7 +1,6 @@
 //! Which node writes the archive, and what the others learn from it.
 
 use super::{Backups, Shared, remote::Call};
-use crate::mutex::lock;
 use futures_util::future::join_all;
 use roadstead_backup::archive::Status;
 use roadstead_base::env::clock::unix_time;
@@ -36,7 +35,7 @@ pub(super) type Standing = (Candidate, Option<Duration>);
 
 impl Backups {
     pub(super) fn standing(&self) -> Option<Standing> {
-        let duty = lock(&self.shared.duty);
+        let duty = self.shared.duty.lock();
         let status = duty.status.as_ref().map(watch::Receiver::borrow);
         let works = duty.round_since.is_none_or(|it| it.elapsed() < HUNG_AFTER)
             && status.as_ref().is_none_or(|it| it.error.is_none());
@@ -62,7 +61,7 @@ impl Backups {
 
     /// `None` unless this node is on duty.
     pub(super) async fn own_archive(&self, group: Option<GroupId>) -> Option<Status> {
-        let status = lock(&self.shared.duty).status.clone()?;
+        let status = self.shared.duty.lock().status.clone()?;
         let Some(id) = group.map(GroupId::get) else {
             return Some(Status { now: unix_time().as_secs(), ..status.borrow().clone() });
         };
@@ -74,7 +73,7 @@ impl Backups {
                 || it.groups.get(&id).is_some_and(|it| it.restorable_at > Some(now.as_secs()))
         };
         while !is_done(&status.borrow()) && begun.elapsed() < HURRY_TIME {
-            lock(&self.shared.duty).wanted.insert(id);
+            self.shared.duty.lock().wanted.insert(id);
             self.shared.wake.notify_one();
             sleep(HURRY_PAUSE).await;
         }
@@ -93,14 +92,14 @@ impl Backups {
 
     /// How far the archive of the worst group is behind. `None` while backups are off.
     pub fn backup_age(&self) -> Option<Duration> {
-        lock(&self.shared.duty).age.map(|(at, age)| age + at.elapsed())
+        self.shared.duty.lock().age.map(|(at, age)| age + at.elapsed())
     }
 }
 
 impl Shared {
     /// The newest time that the archive can restore, if this node writes it.
     pub(crate) fn restorable_at(&self, group: GroupId) -> Option<u64> {
-        let duty = lock(&self.duty);
+        let duty = self.duty.lock();
         duty.status.as_ref()?.borrow().groups.get(&group.get())?.restorable_at
     }
 }

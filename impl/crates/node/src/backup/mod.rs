@@ -21,8 +21,9 @@ pub(crate) use schedule::prepare_schedule;
 pub use stream::Chunks;
 
 use crate::{catalog::LocalCatalog, cluster::ClusterHandle, local_node::LocalNode};
+use parking_lot::Mutex;
 use roadstead_backup::archive::Span;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::sync::{Notify, Semaphore};
 
 /// Groups that are saved at once for each kind of [`Requester`]. Each holds a view, which keeps old

@@ -6,7 +6,6 @@ use super::{Backups, Requester, Saving, stream::STALL_MAX};
 use crate::{
     export::Position,
     local_node::LocalNode,
-    mutex::lock,
     router::Retry,
     rpc::{self, Method},
     survey::Surveys,
@@ -70,7 +69,7 @@ pub(crate) fn serve(backups: Backups, to: ReplyTo, call: &[u8]) -> bool {
             }
             Call::Read(transfer) => encode(read(&backups, transfer).await),
             Call::Close(transfer) => {
-                lock(&backups.shared.transfers).remove(&transfer);
+                backups.shared.transfers.lock().remove(&transfer);
                 encode(Ok(()))
             }
         };
@@ -100,17 +99,17 @@ async fn open(
     };
     let journal = saving.journal;
     let chunks = saving.stream().map_err(|error| error.to_string())?;
-    let mut transfers = lock(&backups.shared.transfers);
+    let mut transfers = backups.shared.transfers.lock();
     transfers.retain(|_, (read, _)| read.elapsed() < STALL_MAX);
     transfers.insert(opened.transfer, (Instant::now(), chunks));
     Ok((opened, journal))
 }
 
 async fn read(backups: &Backups, transfer: u64) -> Result<Bytes, String> {
-    let taken = lock(&backups.shared.transfers).remove(&transfer);
+    let taken = backups.shared.transfers.lock().remove(&transfer);
     let (_, mut chunks) = taken.ok_or("the backup transfer has expired; retry the backup")?;
     let Some(chunk) = chunks.recv().await else { return Ok(Bytes::new()) };
-    lock(&backups.shared.transfers).insert(transfer, (Instant::now(), chunks));
+    backups.shared.transfers.lock().insert(transfer, (Instant::now(), chunks));
     Ok(chunk)
 }
 

@@ -6,7 +6,6 @@ use super::{
     remote::Call,
 };
 use crate::{
-    mutex::lock,
     options::{Data, NodeOptions, StartError},
     router::{Scope, Target},
 };
@@ -69,7 +68,7 @@ pub(crate) fn prepare_schedule(
     }
     let (cluster, data) = (options.cluster, options.data.clone());
     Ok(move |backups: Backups| {
-        lock(&backups.shared.duty).age =
+        backups.shared.duty.lock().age =
             configured.is_some().then(|| (Instant::now(), Duration::ZERO));
         roadstead_rt::spawn(Schedule { backups, cluster, s3, configured }.start(data));
     })
@@ -143,7 +142,7 @@ impl Schedule {
             let _ = timeout(TICK, backups.shared.wake.notified()).await;
             let Some(settings) = self.settings(started).await else {
                 if polled.take().is_some() {
-                    (shift, *lock(&backups.shared.duty)) = (None, Duty::default());
+                    (shift, *backups.shared.duty.lock()) = (None, Duty::default());
                 }
                 continue;
             };
@@ -157,7 +156,7 @@ impl Schedule {
                 if is_on_duty && shift.is_none() {
                     shift = Some(self.begin_shift(settings.clone()));
                 }
-                lock(&backups.shared.duty).status = shift.as_ref().map(|it| it.archiver.status());
+                backups.shared.duty.lock().status = shift.as_ref().map(|it| it.archiver.status());
                 polled = Some((Instant::now(), settings));
             }
             if let Some(shift) = &mut shift {
@@ -195,11 +194,11 @@ impl Schedule {
 
     /// Returns whether this node is on duty, and learns the age of the archive.
     async fn poll(&self) -> bool {
-        lock(&self.backups.shared.duty).is_configured = Some(self.configured.is_some());
+        self.backups.shared.duty.lock().is_configured = Some(self.configured.is_some());
         let peers = self.backups.ask_peers::<Standing>(Call::Standing).await;
         let Some((own, age)) = self.backups.standing() else { return false };
         let age = peers.iter().filter_map(|it| it.1).chain(age).min();
-        let mut duty = lock(&self.backups.shared.duty);
+        let mut duty = self.backups.shared.duty.lock();
         duty.age = age
             .map(|it| (Instant::now(), it))
             .or(duty.age)
@@ -222,7 +221,7 @@ impl Schedule {
 
     async fn work(&self, shift: &mut Shift) {
         let (duty, now) = (&self.backups.shared.duty, Instant::now());
-        let wanted = std::mem::take(&mut lock(duty).wanted);
+        let wanted = std::mem::take(&mut duty.lock().wanted);
         let revision = self.backups.catalog().read(|it| it.head.revision);
         let round = if now >= shift.next_round {
             Round::Full
@@ -236,9 +235,9 @@ impl Schedule {
         };
         let Some(census) = census::take(self.backups.node()).await else { return };
         shift.revision = revision;
-        lock(duty).round_since = Some(Instant::now());
+        duty.lock().round_since = Some(Instant::now());
         let works = shift.archiver.round(census, &round).await;
-        lock(duty).round_since = None;
+        duty.lock().round_since = None;
         if matches!(round, Round::Full) {
             let pause = period(&shift.settings);
             shift.next_round = now + if works { pause } else { pause.min(POLL_MAX) };

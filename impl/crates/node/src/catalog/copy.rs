@@ -4,7 +4,8 @@
 //! line has all records, so any prefix of whole lines is a consistent, older copy.
 
 use super::LocalCatalog;
-use crate::{Data, mutex::lock};
+use crate::Data;
+use parking_lot::Mutex;
 use roadstead_base::{
     catalog::{Catalog, Head},
     env::fs::{self, Mode},
@@ -17,7 +18,7 @@ use roadstead_spec::{
 use std::{
     io::{self, Write},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 use tokio::sync::watch;
@@ -67,7 +68,7 @@ impl LocalCopy {
     /// Applies the records between two heads. Returns the nodes that have become active.
     pub(crate) fn advance(&self, known: Head, head: Head, records: Vec<Record>) -> Vec<NodeId> {
         let mut returned = Vec::new();
-        let mut unsaved = lock(&self.unsaved);
+        let mut unsaved = self.unsaved.lock();
         if unsaved.room.is_some() {
             let line = line(head, &records);
             let room = unsaved.room.and_then(|it| it.checked_sub(line.len()));
@@ -90,7 +91,7 @@ impl LocalCopy {
     }
 
     pub(crate) fn save(&self, directory: &Path) -> io::Result<()> {
-        let mut unsaved = lock(&self.unsaved);
+        let mut unsaved = self.unsaved.lock();
         let lines = std::mem::take(&mut unsaved.lines);
         if unsaved.room.is_some() {
             drop(unsaved);
@@ -102,7 +103,7 @@ impl LocalCopy {
         unsaved.room = Some(SLACK_BYTES);
         drop(unsaved);
         let line = line(head, &records);
-        lock(&self.unsaved).room.iter_mut().for_each(|room| *room += line.len());
+        self.unsaved.lock().room.iter_mut().for_each(|room| *room += line.len());
 
         // It holds password hashes.
         let temporary = directory.join(FILE).with_extension("new");
@@ -127,7 +128,7 @@ pub(crate) async fn keep_saved(catalog: Arc<LocalCatalog>) {
         };
         let saved: io::Result<()> = saved.await;
         if let Err(error) = &saved {
-            lock(&catalog.copy.unsaved).room = None;
+            catalog.copy.unsaved.lock().room = None;
             if !has_failed {
                 tracing::warn!(%error, "failed to save the file {FILE}; retrying");
             }

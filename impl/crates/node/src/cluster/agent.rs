@@ -8,7 +8,6 @@ use super::{
 use crate::{
     GroupError, GroupOptions,
     command::{ClusterCommand, Command},
-    mutex::lock,
 };
 use futures_util::future::{BoxFuture, join_all};
 use roadstead_base::{api_types::ErrorBody, catalog::Head};
@@ -94,7 +93,7 @@ async fn follow(handle: &ClusterHandle, from: Controller) -> Result<(), ErrorBod
         })
     };
     check_lineage()?;
-    *lock(&handle.shared.leader) = Some(from.node);
+    *handle.shared.leader.lock() = Some(from.node);
     if from.head > known {
         catch_up(handle, from.head).await?;
     }
@@ -140,7 +139,7 @@ fn explain(Action { node, group, .. }: &Action, error: &GroupError) -> String {
 }
 
 async fn call(handle: &ClusterHandle, call: Call) -> Option<Reply> {
-    let controller = lock(&handle.shared.controller).clone()?;
+    let controller = handle.shared.controller.lock().clone()?;
     let (sender, reply) = oneshot::channel();
     controller.send(Event::Call(call, sender)).await.ok()?;
     Some(reply.await.unwrap_or(Reply::Silence))

@@ -7,7 +7,6 @@ use super::{
 use crate::{
     GroupOptions,
     command::{ClusterCommand, Command},
-    mutex::lock,
     router::Retry,
 };
 use roadstead_base::{
@@ -183,7 +182,7 @@ impl ClusterHandle {
         let limit = if is_change && timeout >= FAILOVER { CALL_TIMEOUT } else { timeout };
         let (mut retry, mut code) = (Retry::within(timeout), ErrorCode::Unavailable);
         loop {
-            let leader = lock(&self.shared.leader).unwrap_or(self.catalog().node);
+            let leader = self.shared.leader.lock().unwrap_or(self.catalog().node);
             match send(self, leader, Message::Call(call.clone()), limit).await {
                 Reply::Silence if is_change => code = ErrorCode::OutcomeUnknown,
                 Reply::NoController | Reply::Silence | Reply::NotConnected => {}

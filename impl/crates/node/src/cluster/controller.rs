@@ -9,7 +9,7 @@ use super::{
     policies::{Confirmation, Policies},
     poller, store,
 };
-use crate::{catalog::Inventory, mutex::lock};
+use crate::catalog::Inventory;
 use futures_util::future::join_all;
 use roadstead_base::{api_types::ErrorBody, catalog::Head, env::clock::unix_time};
 use roadstead_rt::{
@@ -135,7 +135,7 @@ impl<'a> Driver<'a> {
         tracing::info!(
             "this node runs the controller, which places and repairs the cluster's replicas"
         );
-        *lock(&handle.shared.controller) = Some(events);
+        *handle.shared.controller.lock() = Some(events);
         let (mut batch, mut calls) = (Vec::new(), VecDeque::new());
         loop {
             driver.step().await?;

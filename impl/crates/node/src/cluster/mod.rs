@@ -30,8 +30,9 @@ pub(crate) use agent::serve;
 pub(crate) use controller::Controllers;
 
 use crate::{catalog::LocalCatalog, local_node::LocalNode, router::Router};
+use parking_lot::Mutex;
 use roadstead_spec::NodeId;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// Changes and reads the catalog, from any node.

@@ -2,7 +2,6 @@
 //! that, so all callers share one read at a time.
 
 use super::{ClusterHandle, agent, store};
-use crate::mutex::lock;
 use roadstead_base::{api_types::ErrorBody, catalog::Head};
 use roadstead_rt::time::{sleep, timeout};
 use roadstead_spec::NodeId;
@@ -37,7 +36,7 @@ impl ClusterHandle {
             return false;
         }
         let (mut outcome, is_running) = {
-            let mut refresh = lock(&self.shared.refresh);
+            let mut refresh = self.shared.refresh.lock();
             let outcome = refresh.next.get_or_insert_default().subscribe();
             (outcome, std::mem::replace(&mut refresh.is_running, true))
         };
@@ -61,7 +60,7 @@ impl ClusterHandle {
 
 async fn run(handle: ClusterHandle) {
     let next = || {
-        let mut refresh = lock(&handle.shared.refresh);
+        let mut refresh = handle.shared.refresh.lock();
         refresh.is_running = refresh.next.is_some();
         refresh.next.take()
     };

@@ -5,7 +5,7 @@ use super::{
     client::{DISCOVERY, FAILOVER, shortened},
     message::{Call, Reply, TenantCall, TenantVersion, failure, refused_tenant, unavailable},
 };
-use crate::{GroupOptions, mutex::lock, router::Retry};
+use crate::{GroupOptions, router::Retry};
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     env::random,
@@ -83,7 +83,7 @@ impl ClusterHandle {
     /// Keeps new tenants from getting these group ids, while this node is up.
     pub fn reserve_groups(&self, groups: impl IntoIterator<Item = GroupId>) {
         let groups = groups.into_iter().filter(|it| *it >= FIRST_TENANT_GROUP);
-        lock(&self.catalog().reserved).extend(groups);
+        self.catalog().reserved.lock().extend(groups);
     }
 
     /// Whether an operator may add this group directly on this node. Only a restore, which adds it

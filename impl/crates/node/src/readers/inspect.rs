@@ -110,7 +110,7 @@ impl ReadHandler<'_> {
                 }
             };
             let (applied, hash) = digest.map_err(|reason| GroupError::Failed { group, reason })?;
-            Ok(StateDigest { applied: applied.0, sha256: hex::encode(&hash) })
+            Ok(StateDigest { applied: applied.0, sha256: hex::encode(hash) })
         };
         let _ = self.readers.digests.run(move || drop(reply.send(digest())));
     }

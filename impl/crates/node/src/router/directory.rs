@@ -1,7 +1,7 @@
 //! What the router knows about peers and groups. All handles of a node share it.
 
 use super::Router;
-use crate::mutex::lock;
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::env::random;
 use roadstead_rt::time::Instant;
 use roadstead_shard::Hop;
@@ -9,11 +9,7 @@ use roadstead_spec::{
     GroupId, NodeId,
     wire::body::{Purpose, RelayKind},
 };
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// How long a node takes after its start to reach the peers that run.
 const DIALLING: Duration = Duration::from_secs(2);
@@ -76,7 +72,7 @@ pub(super) struct State {
 
 impl Directory {
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 }
 

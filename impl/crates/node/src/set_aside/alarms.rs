@@ -2,7 +2,8 @@
 //! member's data is deleted. Clearing it moves the file to `set-aside/cleared/`.
 
 use super::{DIRECTORY, SetAsideHandler, copies::files};
-use crate::{mutex::lock, options::Data};
+use crate::options::Data;
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::{api_types::Alarm, env::fs};
 use roadstead_rt::time::Instant;
 use roadstead_spec::{GroupId, NodeId};
@@ -11,7 +12,7 @@ use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
 };
 use tokio::sync::oneshot;
 
@@ -73,7 +74,7 @@ impl Alarms {
     }
 
     fn lock(&self) -> MutexGuard<'_, Raised> {
-        lock(&self.0)
+        self.0.lock()
     }
 }
 

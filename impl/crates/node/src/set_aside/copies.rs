@@ -1,14 +1,15 @@
 //! Tracks which groups have files in `set-aside/`, and deletes those of purged tenants.
 
 use super::{Alarms, DIRECTORY};
-use crate::{mutex::lock, options::Data, workers::threads::Background};
+use crate::{options::Data, workers::threads::Background};
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::env::fs;
 use roadstead_spec::GroupId;
 use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
 };
 
 #[derive(Clone)]
@@ -78,7 +79,7 @@ impl Copies {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, bool>> {
-        lock(&self.groups)
+        self.groups.lock()
     }
 }
 

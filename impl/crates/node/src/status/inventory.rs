@@ -1,10 +1,7 @@
 //! Reports this node and its replicas to the catalog's controller.
 
 use super::StatusView;
-use crate::{
-    catalog::{Cursor, Inventory},
-    mutex::lock,
-};
+use crate::catalog::{Cursor, Inventory};
 use roadstead_base::env::clock::unix_time;
 use roadstead_net::port::LinkState;
 use roadstead_spec::{
@@ -28,7 +25,7 @@ impl StatusView<'_> {
     pub(crate) fn node_report(&self) -> NodeReport {
         let (catalog, options, priorities) =
             (self.catalog, self.options, self.shard.reports().priorities());
-        let mut configured = lock(&catalog.configured);
+        let mut configured = catalog.configured.lock();
         catalog.read(|it| configured.retain(|id| !it.intent.groups().contains_key(id)));
         let peers = self.port_status().peers.into_iter();
         let connected = peers.filter(|it| matches!(it.state, LinkState::Connected { .. }));
@@ -49,7 +46,7 @@ impl StatusView<'_> {
         node.priority = Some(priorities.node).filter(|it| *it != priority::DEFAULT);
         node.group_priorities.clone_from(&priorities.groups);
         node.configured.clone_from(&configured);
-        node.reserved.clone_from(&lock(&catalog.reserved));
+        node.reserved.clone_from(&catalog.reserved.lock());
         node.leftovers.extend(self.registry.unerased().values());
         node.leftovers.extend(self.data_dir.copies.groups());
         node.catalog_follows = catalog.options.follows;

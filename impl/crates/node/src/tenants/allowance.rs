@@ -1,7 +1,7 @@
 //! The buckets, accounts and queues that all connections of a tenant share on one node.
 
 use super::{Limit, Throttle, Usage, usage::Counters};
-use crate::mutex::lock;
+use parking_lot::Mutex;
 use roadstead_base::{
     catalog::Catalog,
     env::Instant,
@@ -12,7 +12,7 @@ use roadstead_spec::tenant::{Fingerprint, Policy, TenantId, TenantName, TenantSt
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, OnceLock,
+        Arc, OnceLock,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
@@ -118,13 +118,13 @@ impl Open {
 impl Slot {
     /// Whether the limit was lowered below the number of such slots.
     pub fn is_surplus(&self) -> bool {
-        self.0.exceeds(&lock(&self.0.open), self.1, 0)
+        self.0.exceeds(&self.0.open.lock(), self.1, 0)
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        lock(&self.0.open).0.retain(|kind, count| {
+        self.0.open.lock().0.retain(|kind, count| {
             *count -= u64::from(*kind == self.1);
             *count > 0
         });
@@ -165,7 +165,7 @@ impl Allowance {
     /// Waits until the rate limit admits a request.
     pub async fn admit(&self, cost: u64) {
         if !self.requests.try_acquire(self.rate(), cost) {
-            lock(&self.counters).delayed += 1;
+            self.counters.lock().delayed += 1;
             self.requests.acquire(|| self.rate(), cost).await;
         }
         self.count(1, cost);
@@ -208,7 +208,7 @@ impl Allowance {
 
     /// Counts and logs a rejection.
     pub fn reject(&self, limit: Limit) {
-        if lock(&self.counters).reject(limit, Instant::now()) {
+        if self.counters.lock().reject(limit, Instant::now()) {
             let (tenant, advice) = (&self.name, limit.advice(&self.name));
             let limit = limit.as_str();
             tracing::warn!(%tenant, %limit, "rejecting requests above a tenant's limit; {advice}");
@@ -217,7 +217,7 @@ impl Allowance {
 
     pub(super) fn usage(&self, now: Instant) -> Usage {
         let Memory { calls, renewals, watches } = &self.memory;
-        let (open, mut counters) = (lock(&self.open), lock(&self.counters));
+        let (open, mut counters) = (self.open.lock(), self.counters.lock());
         Usage {
             name: self.name.clone(),
             id: self.id,
@@ -238,18 +238,18 @@ impl Allowance {
     }
 
     pub(super) fn last_used(&self) -> Instant {
-        lock(&self.counters).last_used
+        self.counters.lock().last_used
     }
 
     fn count(&self, requests: u64, cost: u64) {
-        let (mut counters, now) = (lock(&self.counters), Instant::now());
+        let (mut counters, now) = (self.counters.lock(), Instant::now());
         counters.requests += requests;
         counters.cost.add(cost, now);
         counters.last_used = now;
     }
 
     fn open(self: &Arc<Self>, kind: Kind) -> Option<Slot> {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         if self.exceeds(&open, kind, 1) || (kind != Kind::Watch && self.has_its_share(&open)) {
             return None;
         }

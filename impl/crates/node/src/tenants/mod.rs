@@ -12,13 +12,14 @@ pub use allowance::{Allowance, LoginQueue, Memory, Slot};
 pub use throttle::Throttle;
 pub use usage::{Limit, Usage};
 
-use crate::{catalog::LocalCatalog, mutex::lock};
+use crate::catalog::LocalCatalog;
+use parking_lot::Mutex;
 use roadstead_base::env::Instant;
 use roadstead_net::port::SpareConnections;
 use roadstead_spec::tenant::{Policy, TenantId};
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 use tokio::sync::Semaphore;
@@ -64,14 +65,14 @@ impl Tenants {
 
     /// The usage of the tenants that had clients recently. All others use nothing.
     pub fn usage(&self) -> Vec<Usage> {
-        let (mut entries, now) = (lock(&self.entries), Instant::now());
+        let (mut entries, now) = (self.entries.lock(), Instant::now());
         entries.sweep(now);
         entries.by_id.values().map(|it| it.usage(now)).collect()
     }
 
     /// The same for one tenant.
     pub fn usage_of(&self, id: TenantId) -> Option<Usage> {
-        lock(&self.entries).by_id.get(&id).map(|it| it.usage(Instant::now()))
+        self.entries.lock().by_id.get(&id).map(|it| it.usage(Instant::now()))
     }
 
     /// A tenant's allowance. If it has none, `memory` opens its accounts.
@@ -81,7 +82,7 @@ impl Tenants {
         catalog: &LocalCatalog,
         memory: impl FnOnce() -> Memory,
     ) -> Arc<Allowance> {
-        let (mut entries, now) = (lock(&self.entries), Instant::now());
+        let (mut entries, now) = (self.entries.lock(), Instant::now());
         if entries.swept.is_none_or(|at| now - at >= SWEEP_INTERVAL) {
             entries.sweep(now);
         }

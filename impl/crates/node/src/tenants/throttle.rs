@@ -1,8 +1,8 @@
 //! A token bucket with a queue in front of it.
 
-use crate::mutex::lock;
+use parking_lot::Mutex;
 use roadstead_base::{env::Instant, flow::TokenBucket};
-use std::{num::NonZeroU64, sync::Mutex, time::Duration};
+use std::{num::NonZeroU64, time::Duration};
 
 /// How soon the head of the queue notices a new rate, or a refund.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -80,7 +80,7 @@ impl Throttle {
     ) -> T {
         let Some(rate) = rate else { return T::default() };
         let rate = NonZeroU64::new(rate).unwrap_or(NonZeroU64::MIN);
-        let (mut bucket, now) = (lock(&self.bucket), Instant::now());
+        let (mut bucket, now) = (self.bucket.lock(), Instant::now());
         bucket.take_if(|it| it.rate() != rate);
         change(bucket.get_or_insert_with(|| TokenBucket::new(rate, now)), now)
     }

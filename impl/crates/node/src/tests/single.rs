@@ -127,7 +127,7 @@ fn a_backup_has_the_digest_of_its_group() {
             let digest = node.digest(id(1)).await.unwrap();
             assert_eq!((header.applied, digest.applied, &*header.service), (4, 4, service));
             assert!(header.saved_at > 0);
-            assert_eq!(hex::encode(&totals.unwrap().sha256), digest.sha256);
+            assert_eq!(hex::encode(totals.unwrap().sha256), digest.sha256);
         }
     });
 }

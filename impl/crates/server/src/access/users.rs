@@ -2,6 +2,7 @@
 //! whether the caller is root.
 
 use axum::body::Bytes;
+use parking_lot::Mutex;
 use roadstead_base::{
     api_types::{GroupState, GroupStatus, NodeStatus, PeerState},
     outcome::{Outcome, Reason, public_rejection},
@@ -29,7 +30,7 @@ use roadstead_spec::{
 use sha2::{Digest, Sha256};
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -351,7 +352,7 @@ impl Users {
     async fn verify(&self, password: &str, hash: &str) -> Result<bool, Rejection> {
         let pair = Sha256::new().chain_update(Sha256::digest(hash));
         let pair = Some(pair.chain_update(password).finalize().into());
-        let last_right = || self.last_right.lock().unwrap_or_else(PoisonError::into_inner);
+        let last_right = || self.last_right.lock();
         let is_known = *last_right() == pair;
         if !is_known && (password.is_empty() || !self.is_right(password, hash.to_owned()).await?) {
             return Ok(false);

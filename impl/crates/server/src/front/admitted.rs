@@ -1,13 +1,10 @@
 //! Ends a connection whose group no longer admits it, since a stream is checked only when it begins.
 
 use crate::access::{Access, Shown};
+use parking_lot::Mutex;
 use roadstead_net::tls::Proof;
 use roadstead_spec::GroupId;
-use std::{
-    collections::BTreeMap,
-    future::pending,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, future::pending, sync::Arc};
 use tokio::sync::Notify;
 
 /// A client can name any id. With more of them, its connection ends unless all groups are open.
@@ -27,13 +24,9 @@ impl Admitted {
         Self { access, proof, groups: Mutex::default(), first: Notify::new() }
     }
 
-    fn groups(&self) -> MutexGuard<'_, BTreeMap<GroupId, Shown>> {
-        self.groups.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn note(&self, group: Option<GroupId>, shown: Shown) {
         let Some(group) = group else { return };
-        let mut groups = self.groups();
+        let mut groups = self.groups.lock();
         if groups.is_empty() {
             self.first.notify_one();
         }
@@ -43,7 +36,7 @@ impl Admitted {
     }
 
     fn is_admitted(&self) -> bool {
-        let (groups, nothing) = (self.groups(), Shown::NOTHING);
+        let (groups, nothing) = (self.groups.lock(), Shown::NOTHING);
         let unlisted = GroupId::new(i32::MAX).filter(|_| groups.len() == GROUPS_MAX);
         let mut all = groups.iter().chain(unlisted.as_ref().zip(Some(&nothing)));
         all.all(|(group, shown)| self.access.still_admits(&self.proof, *group, shown))
@@ -51,7 +44,7 @@ impl Admitted {
 
     /// Waits for a change of the catalog that shuts the connection out of one of them.
     pub(super) async fn revoked(self: Arc<Self>) {
-        let is_unused = self.groups().is_empty();
+        let is_unused = self.groups.lock().is_empty();
         if is_unused {
             self.first.notified().await;
         }

@@ -4,11 +4,12 @@
 //! cost a system call, a TLS record and a packet, and its trailers another. Nothing is delayed
 //! beyond the end of the poll.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     future::poll_fn,
     io::{self, IoSlice},
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll, ready},
 };
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -72,7 +73,7 @@ impl<S: AsyncWrite + Unpin> Corked<S> {
     }
 
     fn lock(&self) -> MutexGuard<'_, State<S>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

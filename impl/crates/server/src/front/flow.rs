@@ -8,13 +8,14 @@
 
 use super::preface::FrameCounter;
 use hyper::rt::{Sleep, Timer};
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_rt::time::{self, Instant};
 use std::{
     future::poll_fn,
     io::{self, IoSlice},
     mem::take,
     pin::{Pin, pin},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -120,7 +121,7 @@ impl Flow {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -157,7 +157,7 @@ impl From<PublicKey> for Owner {
 
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&hex::encode(&self.0))
+        f.write_str(&hex::encode(self.0))
     }
 }
 
@@ -169,6 +169,6 @@ impl fmt::Display for OutputId {
 
 impl fmt::Display for Owner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ed25519:{}", hex::encode(&self.0))
+        write!(f, "ed25519:{}", hex::encode(self.0))
     }
 }

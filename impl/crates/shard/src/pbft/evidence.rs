@@ -87,7 +87,7 @@ pub(super) fn equivocation(
     core.epoch().members.has(then.epoch().members.seat(by)?).then(|| Equivocation {
         member: by.0,
         view: both[0].view.0,
-        signed: both.map(|it| hex::encode(&then.bytes(by, &Statement::of(&it.message())))),
+        signed: both.map(|it| hex::encode(then.bytes(by, &Statement::of(&it.message())))),
         signatures: both.map(|it| hex::encode(it.signature.0.as_flattened())),
     })
 }

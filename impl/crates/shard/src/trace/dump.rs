@@ -1,17 +1,13 @@
 //! Writes dump files: a node's last trace records before a failure.
 
+use parking_lot::Mutex;
 use roadstead_base::env::fs;
 use roadstead_spec::{
     NodeId,
     trace::file::{DUMP_MAGIC, DumpHeader, Header, encode_frame},
 };
 use roadstead_store::private_folder;
-use std::{
-    ffi::OsStr,
-    io,
-    path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{ffi::OsStr, io, path::PathBuf, sync::Arc};
 
 /// Dumps of a node that its folder takes, over all boots. None is ever deleted or overwritten,
 /// since the first ones tell most about a node that fails again and again; so there must be an end.
@@ -54,7 +50,7 @@ impl Dumps {
     /// When the folder cannot be written or has [`DUMPS_MAX`] dumps of this node.
     pub fn write(&self, dump: &Dump) -> io::Result<PathBuf> {
         private_folder(&self.folder)?;
-        let _alone = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = self.writing.lock();
         let path = self.free_path()?;
         let mut bytes = DUMP_MAGIC.to_vec();
         let header = DumpHeader { of: self.header.clone(), reason: shortened(&dump.reason) };

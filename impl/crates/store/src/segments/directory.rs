@@ -1,6 +1,7 @@
 //! The database's files: their names, the lock, and the descriptors for reading.
 
-use super::{index::Location, lock};
+use super::index::Location;
+use parking_lot::Mutex;
 use roadstead_base::env::{
     fs::{self, File, Mode},
     worker,
@@ -9,7 +10,7 @@ use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
@@ -68,11 +69,11 @@ impl Directory {
     }
 
     fn reader(&self, number: u32) -> io::Result<Arc<File>> {
-        if let Some(file) = lock(&self.readers).get(&number) {
+        if let Some(file) = self.readers.lock().get(&number) {
             return Ok(Arc::clone(file));
         }
         let file = Arc::new(fs::open(self.segment(number), Mode::Read)?);
-        let mut readers = lock(&self.readers);
+        let mut readers = self.readers.lock();
         if readers.len() >= READERS_MAX {
             // Recovery passes over the segments once per group, so LRU would always miss.
             readers.pop_last();
@@ -82,7 +83,7 @@ impl Directory {
     }
 
     pub(super) fn close(&self, number: u32) {
-        lock(&self.readers).remove(&number);
+        self.readers.lock().remove(&number);
     }
 
     /// Deletes a retired segment. This need not be durable, because recovery ignores such files.

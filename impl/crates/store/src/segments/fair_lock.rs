@@ -3,12 +3,11 @@
 //! With a plain mutex, a busy storage thread could starve the cleaner, and the simulation could not
 //! switch away from a worker that waits.
 
-use super::lock;
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::env::channel::{self, Sender};
 use std::{
     collections::VecDeque,
     ops::{Deref, DerefMut},
-    sync::{Mutex, MutexGuard},
 };
 
 pub(super) struct FairLock<T> {
@@ -32,7 +31,7 @@ impl<T> FairLock<T> {
     }
 
     pub(super) fn lock(&self) -> Guard<'_, T> {
-        let mut waiters = lock(&self.waiters);
+        let mut waiters = self.waiters.lock();
         if let Some(queue) = &mut *waiters {
             let (grant, granted) = channel::bounded(1);
             queue.push_back(grant);
@@ -41,13 +40,13 @@ impl<T> FairLock<T> {
         } else {
             *waiters = Some(VecDeque::new());
         }
-        Guard { value: lock(&self.value), _turn: Turn(self) }
+        Guard { value: self.value.lock(), _turn: Turn(self) }
     }
 }
 
 impl<T> Drop for Turn<'_, T> {
     fn drop(&mut self) {
-        let mut waiters = lock(&self.0.waiters);
+        let mut waiters = self.0.waiters.lock();
         while let Some(next) = waiters.as_mut().and_then(VecDeque::pop_front) {
             if next.try_send(()).is_ok() {
                 return;

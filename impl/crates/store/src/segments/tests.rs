@@ -158,7 +158,7 @@ fn idle_entries_pin_no_garbage_and_an_idle_database_shrinks_once() {
     }
     assert!(engine.shared.index().newest() < 2 * 65, "copies exceed the commits");
     (0..20).for_each(|index| set(&engine, index, None));
-    drop(lock(&engine.worker).take());
+    drop(engine.worker.lock().take());
     let tidy = |()| engine.tidy(u64::MAX).map(|_| directory::numbers(dir.path()).unwrap()).unwrap();
     let [_, idle, later] = [(); 3].map(tidy);
     assert!(idle.len() <= 2 && idle == later, "{idle:?}, then {later:?}");
@@ -270,9 +270,9 @@ fn a_full_segment_starts_the_cleaner() {
     let (_dir, engine) = create();
     set(&engine, 1, Some(b"idle"));
     set(&engine, 2, Some(&[1; SEGMENT as usize]));
-    assert!(lock(&engine.worker).is_none());
+    assert!(engine.worker.lock().is_none());
     set(&engine, 2, None);
-    drop(lock(&engine.worker).take());
+    drop(engine.worker.lock().take());
     assert_eq!(engine.shared.index().oldest(), 2);
 }
 

@@ -4,10 +4,10 @@ use super::{
     RESERVED_KEY,
     files::{Files, discard_journals},
     garbage::Written,
-    lock,
     view::{Reader, View},
 };
 use fjall::{OwnedWriteBatch, PersistMode};
+use parking_lot::Mutex;
 use roadstead_base::{
     engine::{Batch, Change, Space},
     env::{Instant, random, worker},
@@ -15,7 +15,7 @@ use roadstead_base::{
 };
 use std::{
     sync::{
-        Arc, Mutex, Weak,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering::SeqCst},
     },
     time::Duration,
@@ -91,11 +91,11 @@ impl Writer {
     }
 
     pub(super) fn view(&self) -> View {
-        lock(&self.latest).clone()
+        self.latest.lock().clone()
     }
 
     pub(super) fn commit(&self, batch: Batch) -> fjall::Result<()> {
-        let mut active = lock(&self.active);
+        let mut active = self.active.lock();
         if self.active_bytes.load(SeqCst) > active.seal_bytes {
             self.await_compactions(NEW_TABLES_BEFORE_COMMIT)?;
             self.seal(&mut active)?;
@@ -118,7 +118,7 @@ impl Writer {
         write.commit()?;
         self.active_bytes.fetch_add(bytes + count as u64 * CHANGE_OVERHEAD, SeqCst);
         let view = View::new(&self.files, &active.reader);
-        drop(std::mem::replace(&mut *lock(&self.latest), view));
+        drop(std::mem::replace(&mut *self.latest.lock(), view));
         Ok(())
     }
 
@@ -142,7 +142,7 @@ impl Writer {
             // Without the lock, so that commits go on meanwhile.
             self.await_compactions(NEW_TABLES_BEFORE_SYNC)?;
             self.wait_until(|| self.files.state.sealed_memtable_count() < SEALED_MEMTABLES_MAX)?;
-            self.seal(&mut lock(&self.active))?;
+            self.seal(&mut self.active.lock())?;
         }
         let sealed = self.seals.load(SeqCst);
         self.wait_until(|| self.flushes() >= sealed)
@@ -153,14 +153,14 @@ impl Writer {
     pub(super) fn release(&self) -> fjall::Result<()> {
         let mut batch = Batch::default();
         batch.delete(Space::State, RESERVED_KEY);
-        self.write(&lock(&self.active), batch, 0)?;
+        self.write(&self.active.lock(), batch, 0)?;
         self.sync()
     }
 
     /// Waits a moment for the views and cursors that exist now to end. Returns whether they have,
     /// in which case the files that they kept are deleted.
     pub(super) fn outlast_readers(&self) -> fjall::Result<bool> {
-        let mut active = lock(&self.active);
+        let mut active = self.active.lock();
         let former =
             Arc::downgrade(&std::mem::replace(&mut active.reader, Reader::new(&self.files)));
         active.former_readers.retain(|it| it.strong_count() > 0);
@@ -175,7 +175,7 @@ impl Writer {
     }
 
     pub(super) fn flush_early(&self) -> fjall::Result<()> {
-        let (mut active, state) = (lock(&self.active), &self.files.state);
+        let (mut active, state) = (self.active.lock(), &self.files.state);
         let is_worthwhile = self.active_bytes.load(SeqCst) > EARLY_FLUSH_BYTES
             && state.sealed_memtable_count() == 0
             && state.l0_table_count() < NEW_TABLES_BEFORE_SYNC;
@@ -190,7 +190,7 @@ impl Writer {
 
     pub(super) fn flush_wait(&self) -> Duration {
         let oldest = Some(self.flushes()).filter(|it| *it < self.seals.load(SeqCst));
-        let mut waiting = lock(&self.waiting);
+        let mut waiting = self.waiting.lock();
         let since = waiting.filter(|it| Some(it.0) == oldest).map_or_else(Instant::now, |it| it.1);
         *waiting = oldest.map(|number| (number, since));
         waiting.map_or(Duration::ZERO, |(_, since)| since.elapsed())
@@ -206,7 +206,7 @@ impl Writer {
 
     /// What was committed since the last call.
     pub(super) fn take_written(&self) -> Written {
-        std::mem::take(&mut lock(&self.active).written)
+        std::mem::take(&mut self.active.lock().written)
     }
 
     pub(super) fn take_peak_bytes(&self) -> u64 {

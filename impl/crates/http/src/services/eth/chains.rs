@@ -1,13 +1,14 @@
 //! What a node keeps in memory for the clients of each contract group. None of it is replicated.
 
-use super::{filters::Filters, lock, pool::Pool};
+use super::{filters::Filters, pool::Pool};
+use parking_lot::Mutex;
 use roadstead_base::flow::{Account, AtomicQuota};
 use roadstead_rt::time::Instant;
 use roadstead_services::contract::B256;
 use roadstead_spec::GroupId;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 use tokio::sync::Semaphore;
@@ -46,7 +47,7 @@ impl Chains {
     }
 
     pub(super) fn get(&self, group: GroupId, incarnation: String, generation: u64) -> Arc<Chain> {
-        let (mut all, mut swept) = (lock(&self.all), lock(&self.swept));
+        let (mut all, mut swept) = (self.all.lock(), self.swept.lock());
         if swept.elapsed() >= SWEEP {
             *swept = Instant::now();
             all.retain(|_, chain| chain.filters.expire(*swept) > 0 || Arc::strong_count(chain) > 1);

@@ -3,16 +3,12 @@
 use super::{
     error::Error,
     feed::{Feed, Id, Kind},
-    lock,
     session::{Json, Session},
 };
+use parking_lot::Mutex;
 use roadstead_rt::time::Instant;
 use roadstead_services::contract::{Filter, Refusal};
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// A filter that is not asked for so long is removed. Source: geth.
 const IDLE: Duration = Duration::from_secs(5 * 60);
@@ -32,18 +28,18 @@ impl<T> Default for Filters<T> {
 impl<T: Clone> Filters<T> {
     /// Returns how many are left.
     pub(super) fn expire(&self, now: Instant) -> usize {
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         all.retain(|_, (_, used)| now < *used + IDLE);
         all.len()
     }
 
     pub(super) fn remove(&self, id: Id) -> bool {
-        lock(&self.0).remove(&id).is_some()
+        self.0.lock().remove(&id).is_some()
     }
 
     /// On this very error tools make a new filter.
     fn get(&self, id: Id, now: Instant) -> Result<T, Error> {
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         let (feed, used) = all.get_mut(&id).ok_or_else(|| Error::refused("filter not found"))?;
         *used = now;
         Ok(feed.clone())
@@ -53,7 +49,7 @@ impl<T: Clone> Filters<T> {
 impl Session {
     pub(super) async fn new_filter(&mut self, kind: Kind) -> Result<Id, Error> {
         let (id, feed) = self.feed(kind).await?;
-        lock(&self.chain.filters.0).insert(id, (Arc::new(feed.into()), Instant::now()));
+        self.chain.filters.0.lock().insert(id, (Arc::new(feed.into()), Instant::now()));
         Ok(id)
     }
 
@@ -99,7 +95,7 @@ mod tests {
     #[test]
     fn a_filter_lives_as_long_as_it_is_polled() {
         let (filters, now) = (Filters::default(), Instant::now());
-        lock(&filters.0).extend([Id::ZERO, Id::ONE].map(|id| (id, ((), now))));
+        filters.0.lock().extend([Id::ZERO, Id::ONE].map(|id| (id, ((), now))));
         filters.get(Id::ONE, now + IDLE / 2).unwrap();
         assert_eq!([1, 2, 3].map(|halves| filters.expire(now + IDLE * halves / 2)), [2, 1, 0]);
     }

@@ -28,7 +28,7 @@ use axum::{
 };
 use roadstead_base::api_types::{ErrorCode, GroupStatus};
 use roadstead_services::contract::BYTES_MAX;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// The largest transaction in hexadecimal, and its call.
 const ETH_MESSAGE_BYTES_MAX: usize = 2 * BYTES_MAX + (4 << 10);
@@ -81,8 +81,4 @@ pub(super) async fn get(
         session.serve(socket).await;
         drop(slot);
     })
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,16 +1,13 @@
 //! Transactions whose nonce has come early wait here for their turn, in this node's memory.
 
-use super::{chains::Chain, error::Error, lock, member::Member, session::Session};
+use super::{chains::Chain, error::Error, member::Member, session::Session};
 use alloy_consensus::{Transaction, TxEnvelope, transaction::Recovered};
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use roadstead_base::flow::Permit;
 use roadstead_rt::time::{Instant, sleep, timeout};
 use roadstead_services::contract::{Address, B256, Data, Refusal, U256, calls, envelope, rpc};
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// How far a nonce may be ahead, and so how many transactions of one sender wait.
 const NONCES_AHEAD_MAX: u64 = 256;
@@ -44,19 +41,19 @@ pub(super) struct Pool(Mutex<State>);
 
 impl Pool {
     pub(super) fn find(&self, hash: B256) -> Option<Recovered<TxEnvelope>> {
-        let state = lock(&self.0);
+        let state = self.0.lock();
         let ((sender, _), found) = state.waiting.iter().find(|(_, it)| it.hash == hash)?;
         Some(Recovered::new_unchecked(envelope(&found.bytes).ok()?, *sender))
     }
 
     /// Ascending.
     fn nonces(&self, of: Address) -> Vec<u64> {
-        lock(&self.0).waiting.range((of, 0)..=(of, u64::MAX)).map(|(key, _)| key.1).collect()
+        self.0.lock().waiting.range((of, 0)..=(of, u64::MAX)).map(|(key, _)| key.1).collect()
     }
 
     /// Says whether a task must begin to send them.
     fn insert(&self, key: (Address, u64), new: Waiting) -> Result<bool, Error> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         // Source: geth.
         let outbids = |(old, new): (u128, u128)| new > old && new - old >= old / 10;
         match state.waiting.get(&key) {
@@ -75,7 +72,7 @@ impl Pool {
 
     /// Drops what has expired, and returns the senders of the rest. Without any, the task ends.
     fn senders(&self, now: Instant) -> Vec<Address> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.waiting.retain(|_, it| now < it.since + LIFETIME);
         state.is_drained = !state.waiting.is_empty();
         let mut senders = Vec::from_iter(state.waiting.keys().map(|(sender, _)| *sender));
@@ -87,14 +84,14 @@ impl Pool {
     /// pool.
     async fn send(&self, mut member: Member, key @ (sender, _): (Address, u64)) -> bool {
         let (bytes, hash) = {
-            let waiting = &mut lock(&self.0).waiting;
+            let waiting = &mut self.0.lock().waiting;
             waiting.extract_if((sender, 0)..key, |_, _| true).for_each(drop);
             let Some(next) = waiting.get(&key) else { return false };
             (next.bytes.clone(), next.hash)
         };
         // One that is refused leaves too, as in geth.
         member.call(calls::send(bytes)).await.is_ok()
-            && lock(&self.0).waiting.extract_if(key..=key, |_, it| it.hash == hash).count() > 0
+            && self.0.lock().waiting.extract_if(key..=key, |_, it| it.hash == hash).count() > 0
     }
 }
 
@@ -122,7 +119,7 @@ async fn drain(chain: Arc<Chain>, mut member: Member) {
             let _ = timeout(IDLE_LOOK, applied.changed()).await;
         }
     }
-    *lock(&chain.pool.0) = State::default();
+    *chain.pool.0.lock() = State::default();
 }
 
 impl Session {

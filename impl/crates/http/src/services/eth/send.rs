@@ -5,7 +5,7 @@
 //! only the request that has the transaction executed or queued gets the hash. The others get the
 //! errors of geth's `core/txpool`.
 
-use super::{chains::Chain, error::Error, lock, member::Sent, session::Session};
+use super::{chains::Chain, error::Error, member::Sent, session::Session};
 use crate::services::group::Unserved;
 use alloy_consensus::Transaction;
 use roadstead_base::response::NoAnswer;
@@ -18,13 +18,13 @@ struct InFlight<'a>(&'a Chain, B256);
 impl<'a> InFlight<'a> {
     /// `None` if another request is sending it.
     fn begin(chain: &'a Chain, hash: B256) -> Option<Self> {
-        lock(&chain.in_flight).insert(hash).then(|| Self(chain, hash))
+        chain.in_flight.lock().insert(hash).then(|| Self(chain, hash))
     }
 }
 
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        lock(&self.0.in_flight).remove(&self.1);
+        self.0.in_flight.lock().remove(&self.1);
     }
 }
 

@@ -9,7 +9,6 @@ use crate::{
         poller,
     },
     command::{ClusterCommand, Command, RelayCommand},
-    mutex::lock,
     tests::{
         answered_with, detached, head, host_and_peer, node_record, policy, reserved, responding,
         scripted, tenant_record, try_open,
@@ -86,7 +85,7 @@ fn the_controller_hears_of_changes_without_secrets_in_the_audit_text() {
             replied(&Reply::Applied(Default::default()))
         });
         node.set_catalog(head(1, 1), [node_record(2, "active"), node_record(3, "removed")]);
-        *lock(&node.cluster.shared.leader) = Some(NodeId(2));
+        *node.cluster.shared.leader.lock() = Some(NodeId(2));
         for request in [
             json!({"set_operator": {"name": "a", "operator": {"password": format!("$2b$10${:53}", "secret")}}}),
             json!({"add_groups": {"first": 1, "last": 1, "generation": 1, "service": TENANT, "genesis": "secret"}}),
@@ -128,7 +127,7 @@ fn only_an_unanswered_change_has_an_unknown_outcome() {
         ] {
             let node = responding(move |_, _| rejection.clone().into());
             node.set_catalog(head(1, 1), []);
-            *lock(&node.cluster.shared.leader) = Some(NodeId(2));
+            *node.cluster.shared.leader.lock() = Some(NodeId(2));
             assert_eq!(
                 node.cluster.call_controller(call.clone(), Duration::ZERO).await.unwrap_err().code,
                 code
@@ -266,9 +265,9 @@ fn the_configuration_tells_a_node_without_a_copy_about_the_catalog() {
         node.configure_catalog(&node_options);
         assert_eq!((node.has_catalog(), node.internal().has_tenants()), (has_catalog, exists));
         assert_eq!(node.catalog().founded_group().is_some(), founder == Some(1));
-        assert_eq!(lock(&node.catalog().configured).is_empty(), founder.is_none());
+        assert_eq!(node.catalog().configured.lock().is_empty(), founder.is_none());
         node.internal().cluster().reserve_groups([id(1), id(first + 1)]);
-        assert_eq!(*lock(&node.catalog().reserved), [id(first), id(first + 1)].into());
+        assert_eq!(*node.catalog().reserved.lock(), [id(first), id(first + 1)].into());
         for (head, may_have_tenants) in [(Head::default(), true), (head(1, 1), false)] {
             node.set_catalog(head, []);
             assert_eq!(

@@ -85,7 +85,7 @@ pub(super) fn list(nodes: impl IntoIterator<Item = NodeId>) -> String {
 }
 
 fn key_text(seat: &Seat) -> String {
-    format!("ed25519:{}", hex::encode(&seat.key))
+    format!("ed25519:{}", hex::encode(seat.key))
 }
 
 fn keys(roster: &Roster) -> BTreeMap<u32, String> {

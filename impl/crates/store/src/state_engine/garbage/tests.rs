@@ -1,6 +1,6 @@
 use super::{
     super::{
-        StateEngine, lock,
+        StateEngine,
         tests::{commit, open, settle},
     },
     *,
@@ -38,7 +38,7 @@ fn delete(engine: &StateEngine, keys: impl Iterator<Item = u32>) {
 }
 
 fn tidy_quietly(engine: &StateEngine) -> Option<u64> {
-    let mut upkeep = lock(&engine.upkeep);
+    let mut upkeep = engine.upkeep.lock();
     upkeep.count(&engine.writer);
     upkeep.tidy(&engine.writer, u64::MAX).unwrap()
 }
@@ -134,7 +134,7 @@ fn each_merge_moves_one_slice_of_the_blobs_and_each_blob_moves_once() {
 fn a_busy_database_tolerates_some_garbage() {
     test_env::install();
     let (_dir, engine) = filled(20, 256 << 10, 10);
-    lock(&engine.upkeep).looked = Instant::now();
+    engine.upkeep.lock().looked = Instant::now();
     delete(&engine, 0..10);
     assert_eq!(engine.tidy(u64::MAX).unwrap(), None);
     assert!(engine.writer.bytes() >= 5 * MIB);
@@ -151,7 +151,7 @@ fn deleted_data_is_reclaimed_as_far_as_there_is_room() {
         let full = engine.writer.bytes();
         delete(&engine, 100..1_000);
         engine.reclaim(spare).unwrap();
-        assert_eq!(lock(&engine.upkeep).did_not_fit.is_none(), fits);
+        assert_eq!(engine.upkeep.lock().did_not_fit.is_none(), fits);
         assert_eq!(engine.writer.bytes() < full / 2, fits);
     }
 }
