@@ -149,6 +149,7 @@ SHORT = [
     Step("scripts", "ruff, mypy, shellcheck and actionlint find nothing", ".ci/lint", 5),
     Step("book", "the manual builds as a site, and its links work", ".ci/book", 3, ("tools",)),
     Step("budget", "the code and the manual stay within their totals", ".ci/budget", 1),
+    Step("structure", "types stay small, and the modules of each crate form layers", ".ci/structure", 1),
     Step("frozen", "the data that releases wrote is unchanged", ".ci/frozen", 1),
     Step("pure-rust", "the library needs no C compiler", ".ci/pure-rust", 2),
     Step("proof", "the protocols are proved", "model/proof/check", 10, ("tools",), beside=True),
