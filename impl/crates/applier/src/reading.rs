@@ -1,4 +1,4 @@
-//! A slice of a group's data that waits for its [digest](crate::digest).
+//! A slice of a group's data that waits for its [digest](mod@crate::digest).
 
 use crate::{
     digest::{SLICE_COST, SliceDigest, slice},

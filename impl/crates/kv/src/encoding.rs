@@ -14,7 +14,7 @@ use serde::{Serialize, Serializer};
 
 /// First byte of a command or query that says who asks: the same, behind an [`Asker`].
 const FORMAT_ASKED: u8 = 2;
-/// First byte of a [`crate::message::node::NodeRequest`].
+/// First byte of a [`crate::NodeRequest`].
 pub(super) const FORMAT_NODE: u8 = 3;
 /// Stands right before a request that is counted [exactly](Counting::Exact). No request has this
 /// number.
