@@ -181,9 +181,10 @@ async fn walk(demands: Option<Demands>) {
                 who == Who::Nobody && demanded(&rule, policy) == Protection::Certificate;
             // Root's walk has created a catalog, and a password alone does not manage its tenants.
             // Nor does it approve: a Byzantine member can make itself root, and omit its certificate.
+            let is_of_tenant = asked.contains("/v1/tenants") || asked.ends_with("/restore/keys");
             let lacks_credentials = who == Who::Root
                 && policy.admin == Protection::Tls
-                && ((asked.contains("/v1/tenants") && rule == "entrust") || rule == "owner");
+                && ((is_of_tenant && rule == "entrust") || rule == "owner");
             let is_welcome =
                 who >= least(&rule, prefix) && !lacks_certificate && !lacks_credentials;
             let shows_secrets =
