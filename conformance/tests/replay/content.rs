@@ -131,8 +131,10 @@ pub(crate) const MUTANTS: &[Mutant] = &[
         &[Rule::Duty5, Rule::Step],
         |tape, share| {
             recovered(tape, share, |state| {
+                // A member that was killed before its first sync has nothing to forget.
+                let applied = state.applied;
                 (state.applied, state.commit) = (Index(0), Index(0));
-                Some(())
+                (applied > Index(0)).then_some(())
             })
         },
     ),
