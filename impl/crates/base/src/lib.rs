@@ -11,9 +11,7 @@
 )]
 
 pub mod answer;
-pub mod api_types;
 pub mod call;
-pub mod catalog;
 pub mod close;
 pub mod engine;
 pub mod env;
@@ -21,7 +19,6 @@ pub mod epochs;
 pub mod flow;
 pub mod frame;
 pub mod group_log;
-pub mod health;
 pub mod histogram;
 pub mod input;
 pub mod keys;
@@ -29,7 +26,6 @@ pub mod memory;
 mod merkle;
 pub mod nuraft;
 pub mod outcome;
-pub mod overview;
 pub mod response;
 pub mod restore;
 pub mod sessions;
@@ -39,5 +35,4 @@ pub mod signing;
 pub mod state_machine;
 pub mod sync;
 pub mod tenant_names;
-pub mod tenants;
 pub mod watermarks;

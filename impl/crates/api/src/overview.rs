@@ -38,7 +38,7 @@ pub struct Overview {
     /// The newest first.
     pub events: Vec<EventRow>,
     /// To replicas that are catching up, by sender.
-    pub transfers: Vec<crate::api_types::TransferStatus>,
+    pub transfers: Vec<crate::types::TransferStatus>,
     /// Dead or draining nodes whose replicas are being rebuilt elsewhere.
     pub evacuations: Vec<EvacuationRow>,
     /// What the controller still has to do.

@@ -1,5 +1,5 @@
 //! Turns what nodes report into the input of [`roadstead_spec::cluster::health`], and its verdict
-//! into words. Nodes and the command line share both.
+//! into words.
 
 mod explain;
 mod view;
@@ -8,10 +8,10 @@ pub use explain::{Explainer, complaints};
 pub use view::{GroupView, MemberView, Statuses};
 
 use crate::{
-    api_types::{Alarm, GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus, Role},
+    types::{Alarm, GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus, Role},
     catalog::{Head, Progress},
-    env::clock::unix_time,
 };
+use roadstead_base::env::clock::unix_time;
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
     cluster::{

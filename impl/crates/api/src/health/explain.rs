@@ -1,7 +1,7 @@
 //! Says what is wrong and what to do: once per cause, however many groups it affects.
 
 use crate::{
-    api_types::{Equivocation, GroupState, GroupStatus, Role},
+    types::{Equivocation, GroupState, GroupStatus, Role},
     overview::Problem,
 };
 use roadstead_spec::{

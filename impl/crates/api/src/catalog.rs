@@ -1,6 +1,6 @@
 //! The catalog's versions, and the JSON of `/v1/catalog`. Its content is in [`roadstead_spec::cluster`].
 
-use crate::api_types::{GroupState, GroupStatus, Role};
+use crate::types::{GroupState, GroupStatus, Role};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
     cluster::{Controller, Intent, Presence, Record, Replica, ReplicaState, Task, Wait},

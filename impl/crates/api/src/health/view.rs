@@ -1,7 +1,7 @@
 //! The JSON of a group in `roadstead status`.
 
 use super::{Explainer, complaints};
-use crate::api_types::{GroupState, GroupStatus, Queues, Role};
+use crate::types::{GroupState, GroupStatus, Queues, Role};
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::health::{Cause, GroupVerdict, Health, MemberState, Survey, Verdict},
