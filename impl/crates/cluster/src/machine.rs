@@ -2,8 +2,8 @@
 //! revisions, and does not interpret them, so all releases compute the same state.
 
 use bytes::Bytes;
+use roadstead_api::catalog::{Head, Lineage};
 use roadstead_base::{
-    catalog::{Head, Lineage},
     env::batch_size,
     state_machine::{Command, Predicate, StateMachine, StateMachineError, StateRead, StateWrite},
 };
@@ -31,8 +31,9 @@ pub(crate) struct Page {
     pub(crate) records: Vec<Bytes>,
 }
 
+/// The state machine of the service [`CATALOG`](roadstead_spec::cluster::CATALOG).
 #[derive(Debug)]
-pub(crate) struct Machine;
+pub struct Machine;
 
 impl StateMachine for Machine {
     fn is_for_nodes(&self) -> Predicate {

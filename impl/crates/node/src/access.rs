@@ -4,7 +4,7 @@ mod authentication;
 
 use crate::{Handle, Internal, NodeOptions};
 use parking_lot::Mutex;
-use roadstead_base::catalog::{Catalog, Head};
+use roadstead_api::catalog::{Catalog, Head};
 use roadstead_kv::{AuthError, Tokens};
 use roadstead_net::{
     port::{ClientGuard, Port},
@@ -111,7 +111,7 @@ impl ClientGuard for Guard {
     }
 
     fn refresh(&self) -> Pin<Box<dyn Future<Output = bool> + '_>> {
-        Box::pin(self.0.internal().cluster().refresh_catalog())
+        Box::pin(async { self.0.internal().cluster().refresh_catalog().await })
     }
 }
 

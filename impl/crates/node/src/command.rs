@@ -5,7 +5,6 @@ mod opening;
 pub(crate) use opening::{Attempt, Round, Step};
 
 use crate::{
-    catalog::{Cursor, Inventory},
     export::View,
     nuraft_link::LinkCommand,
     options::{GroupError, GroupOptions},
@@ -14,13 +13,14 @@ use crate::{
     watch::{Events, Watch},
 };
 use bytes::Bytes;
+use roadstead_api::types::{Approval, Approvals, GroupStatus, LogPage, NodeStatus, StateDigest};
 use roadstead_applier::Export;
 use roadstead_backup::Fault;
 use roadstead_base::{
-    api_types::{Approval, Approvals, GroupStatus, LogPage, NodeStatus, StateDigest},
     response::{Rejection, Response},
     state_machine::StateMachine,
 };
+use roadstead_cluster::catalog::{Cursor, Inventory};
 use roadstead_net::port::PortStatus;
 use roadstead_shard::{
     Counters, Hop, Latencies, NotApproved, NotChanged, Operation, PeerCall, ReplyTo,
@@ -228,9 +228,8 @@ pub(crate) enum ClusterCommand {
     Inventory(Cursor, oneshot::Sender<Box<Inventory>>),
     /// The reply is dropped if the action is outdated.
     Act(Action, Added),
-    Found(GroupOptions, Added),
-    /// The same for the adopter, which has heard these nodes. The reply is dropped if it may not.
-    Adopt(GroupOptions, BTreeSet<NodeId>, Added),
+    /// An adopter adds the nodes that it has heard. The reply is dropped if it may not adopt.
+    Found(GroupOptions, Option<BTreeSet<NodeId>>, Added),
     /// Whether the service exists, and accepts the genesis.
     Check(GroupOptions, oneshot::Sender<Result<(), GroupError>>),
     /// Dial the catalog's active nodes. Of those that were forgotten, only the `returned` ones.

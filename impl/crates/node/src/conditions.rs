@@ -2,7 +2,7 @@
 //! loop, and raises the alarm `not_applying`.
 
 use parking_lot::{Mutex, MutexGuard};
-use roadstead_base::api_types::Alarm;
+use roadstead_api::types::Alarm;
 use roadstead_rt::time::Instant;
 use roadstead_shard::{Condition, Trouble};
 use roadstead_spec::{GroupId, NodeId};

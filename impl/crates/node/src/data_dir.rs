@@ -5,7 +5,7 @@ use crate::{
     flushes::FlushWatch,
     set_aside::{Alarms, Copies},
 };
-use roadstead_base::api_types::Alarm;
+use roadstead_api::types::Alarm;
 use roadstead_rt::time::Instant;
 use roadstead_spec::NodeId;
 use roadstead_store::{

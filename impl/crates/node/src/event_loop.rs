@@ -14,7 +14,6 @@ use crate::{
     Fatal,
     callers::Callers,
     calls::Calls,
-    catalog::LocalCatalog,
     clean_stop::CleanStop,
     clock::{millis, wall_clock},
     command::Command,
@@ -34,6 +33,7 @@ use crate::{
 };
 use roadstead_applier::Job;
 use roadstead_base::{env::batch_size, flow::AtomicQuota, group_log};
+use roadstead_cluster::catalog::LocalCatalog;
 use roadstead_net::port::{Port, PortEvent};
 use roadstead_rt::time::{Instant, sleep_until, timeout_at};
 use roadstead_shard::{

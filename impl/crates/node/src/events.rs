@@ -1,6 +1,6 @@
 //! Keeps the last things that have happened on this node, for the console.
 
-use roadstead_base::overview::{Election, EventRow};
+use roadstead_api::overview::{Election, EventRow};
 use roadstead_shard::{Condition, Millis};
 use roadstead_spec::{GroupId, NodeId, Term};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -1,8 +1,8 @@
 //! Raises the alarm for stalled flushes.
 
 use parking_lot::Mutex;
+use roadstead_api::types::Alarm;
 use roadstead_base::{
-    api_types::Alarm,
     engine::Engine,
     env::{
         Worker,

@@ -10,20 +10,16 @@ pub use internal::Internal;
 
 use crate::{
     calls::Calls,
-    catalog::LocalCatalog,
-    cluster::ClusterHandle,
     command::{Command, Observation},
     local_node::LocalNode,
     options::{GroupError, GroupOptions},
-    router::{Retry, Router},
+    router::Router,
     watch::Events,
 };
-use roadstead_base::{
-    api_types::{Alarm, GroupStatus, LogPage, NodeStatus, StateDigest},
-    memory::ClientQuotas,
-    response::Response,
-    state_machine::StateMachine,
-};
+use roadstead_api::types::{Alarm, GroupStatus, LogPage, NodeStatus, StateDigest};
+use roadstead_base::{memory::ClientQuotas, response::Response, state_machine::StateMachine};
+use roadstead_cluster::catalog::LocalCatalog;
+use roadstead_rt::retry::Retry;
 use roadstead_shard::{NotPassedOn, Operation};
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId};
 use std::{io, sync::Arc, time::Duration};
@@ -35,15 +31,16 @@ const TOO_EARLY_MAX: Duration = Duration::from_secs(1);
 /// A handle to a running node. It is cheap to clone, and works from any thread or runtime.
 #[derive(Clone, Debug)]
 pub struct Handle {
-    // It holds the router, which holds the `LocalNode`.
-    pub(super) cluster: ClusterHandle,
+    // It holds the `LocalNode`.
+    pub(super) router: Router,
+    pub(super) cluster: Arc<roadstead_cluster::Shared>,
     /// Whether the peers reject this node. The port writes it.
     pub(super) rejection: watch::Sender<bool>,
     pub(super) calls: Calls,
     pub(super) backups: Arc<crate::backup::Shared>,
     pub(super) access: Arc<crate::access::Shared>,
     pub(super) duplicates: Arc<crate::duplicates::Settings>,
-    pub(super) tenants: Arc<crate::tenants::Tenants>,
+    pub(super) tenants: Arc<roadstead_cluster::usage::Tenants>,
     pub(super) quotas: Arc<ClientQuotas>,
 }
 
@@ -55,7 +52,8 @@ impl Handle {
 
     pub(crate) fn new(node: LocalNode) -> Self {
         Self {
-            cluster: ClusterHandle::new(Router::new(node)),
+            router: Router::new(node),
+            cluster: Arc::default(),
             rejection: watch::Sender::default(),
             calls: Calls::default(),
             backups: Arc::default(),
@@ -67,11 +65,11 @@ impl Handle {
     }
 
     pub(crate) const fn node(&self) -> &LocalNode {
-        self.cluster.node()
+        &self.router.node
     }
 
     pub(crate) fn catalog(&self) -> &LocalCatalog {
-        self.cluster.catalog()
+        &self.router.node.catalog
     }
 
     /// Submits a request to a group on this node. Followers forward writes to the leader, and
@@ -220,14 +218,14 @@ impl Handle {
     /// answer would be larger.
     #[must_use]
     pub fn with_answer_limit(mut self, bytes_max: Option<usize>) -> Self {
-        self.cluster.router.node.allowance.bytes_max = bytes_max;
+        self.router.node.allowance.bytes_max = bytes_max;
         self
     }
 
     /// Batches the requests of this thread, until the node ends. As a task it runs behind those
     /// that are ready, so a batch holds what has arrived together, and nothing waits for more.
     pub async fn batch_requests(self) {
-        self.cluster.router.node.batch_requests().await
+        self.router.node.batch_requests().await
     }
 
     /// Returns the active alarms. The list is empty if there are none, or if the node has stopped.

@@ -1,4 +1,4 @@
-//! What the event loop needs from the layers above it: the controller, backups and tenants.
+//! What the event loop needs from the controller, backups and tenants.
 
 use crate::rpc::Method;
 use roadstead_shard::ReplyTo;

@@ -9,11 +9,11 @@
 //! | layer | modules |
 //! |---|---|
 //! | the library's interface | `open`, `offline`, `handle`, `access`, `group`, `restoring`, `nuraft` |
-//! | the cluster's services | `backup`, `cluster`, `tenants` |
+//! | services on top of the loop | `backup`; `cluster`, which lends the node to [`roadstead_cluster`] |
 //! | the event loop | `event_loop`, which calls upwards only through `hooks` |
 //! | its handlers | `lifecycle`, `peers`, `fence`, `founding`, `purge`, `set_aside`, `readers`, `status` |
 //! | the ways to a loop | `router`, `survey`, `local_node`, `command`, `rpc` |
-//! | state | `catalog`, `conditions`, `workers`, `options` |
+//! | state | `conditions`, `workers`, `options` |
 
 #![cfg_attr(
     test,
@@ -29,8 +29,6 @@ mod allowance;
 mod backup;
 mod callers;
 mod calls;
-mod catalog;
-mod catalog_machine;
 mod clean_stop;
 mod clock;
 mod cluster;
@@ -70,7 +68,6 @@ mod rpc;
 mod set_aside;
 mod status;
 mod survey;
-pub mod tenants;
 #[cfg(test)]
 mod tests;
 mod typed;
@@ -81,7 +78,6 @@ mod workers;
 pub use access::log_failed_login;
 pub use backup::{Backups, Chunks, Saving, reserve_group};
 pub use calls::Call;
-pub use cluster::ClusterHandle;
 pub use command::{Observation, Remembered};
 pub use conditions::{Conditions, explain as explain_trouble};
 pub use data_dir::replace_store;

@@ -6,20 +6,17 @@ mod relay;
 
 use crate::{
     allowance::Allowance,
-    catalog::LocalCatalog,
     command::Command,
     conditions::Published,
     options::{GroupError, GroupOptions},
     reply,
 };
+use roadstead_api::types::{GroupStatus, NodeStatus};
 use roadstead_applier::Export;
 use roadstead_base::{
-    api_types::{GroupStatus, NodeStatus},
-    flow::Account,
-    outcome::Outcome,
-    response::Rejection,
-    state_machine::StateMachine,
+    flow::Account, outcome::Outcome, response::Rejection, state_machine::StateMachine,
 };
+use roadstead_cluster::catalog::LocalCatalog;
 use roadstead_shard::{Condition, Operation};
 use roadstead_spec::{GroupId, Incarnation, Index};
 use std::{sync::Arc, time::Duration};

@@ -2,8 +2,8 @@
 //! shard never hears of them, so no group can vote for one.
 
 use bytes::Bytes;
+use roadstead_api::types::NuRaftStatus;
 use roadstead_base::{
-    api_types::NuRaftStatus,
     close::CloseReason,
     flow::{AtomicQuota, Permit},
     frame::{ConnId, Frame},

@@ -4,7 +4,7 @@
 mod layers;
 
 use crate::{
-    catalog::LocalCatalog,
+    cluster::{configured_catalog, open_catalog},
     command::COMMANDS_MAX,
     data_dir::DataDir,
     event_loop::{EventLoop, PortInboxes},
@@ -104,8 +104,9 @@ pub async fn open_probed(
     let dumps = dumps(&options, &header);
     let trace = begin_trace(&options, &header)?;
     let duplicates = crate::duplicates::Settings::open(&options.data, store.registry.groups());
-    let catalog = Arc::new(LocalCatalog::open(&options));
-    let planned = plan::plan_groups(&options, catalog.founded_group(), &mut store.registry)?;
+    let catalog = Arc::new(open_catalog(&options));
+    let founded = || catalog.founders().map(configured_catalog);
+    let planned = plan::plan_groups(&options, founded(), &mut store.registry)?;
     sweep_removed(&options, &store)?;
     let (internal_sender, mut internal) = mpsc::unbounded_channel();
     let (port_events, port_inboxes) = port_channels();
@@ -225,7 +226,7 @@ pub async fn open_probed(
         reserved: handle.backups.reservations.subscribe(),
         calls: handle.calls.clone(),
         tokens: handle.internal().tokens(),
-        router: crate::router::Server::new(handle.cluster.router.clone()),
+        router: crate::router::Server::new(handle.router.clone()),
         surveyed,
         trace,
         dumps,
@@ -250,7 +251,7 @@ pub async fn open_probed(
     node.nuraft = nuraft.map(follow).transpose()?;
     let generations = store.groups.iter().map(|it| (it.record.group, it.record.generation));
     handle.backups.reservations.load(&node.options.data, &node.readers.state, generations).await;
-    node.founding_handler().hold_new_replicas(catalog.founded_group().as_ref(), &store.groups);
+    node.founding_handler().hold_new_replicas(founded().as_ref(), &store.groups);
     for mut group in store.groups {
         forget_nuraft(&mut node, &mut group);
         node.group_handler().open_recovered(group);
@@ -268,7 +269,7 @@ pub async fn open_probed(
         roadstead_rt::spawn_local(crate::founding::run(handle.node().clone()));
     }
     roadstead_rt::spawn_local(handle.internal().backups().expire_reservations());
-    roadstead_rt::spawn_local(crate::catalog::keep_saved(catalog));
+    roadstead_rt::spawn_local(roadstead_cluster::catalog::keep_saved(catalog));
     Ok((node, handle))
 }
 

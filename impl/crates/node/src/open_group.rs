@@ -5,10 +5,9 @@ use crate::{
     command::{Attempt, Command, Step},
     founding::WARN_INTERVAL,
     options::{Factory, GroupError, GroupOptions},
-    router::Retry,
     rpc::Method,
 };
-use roadstead_rt::time::Instant;
+use roadstead_rt::{retry::Retry, time::Instant};
 use roadstead_spec::{GroupId, NodeId};
 use std::time::Duration;
 

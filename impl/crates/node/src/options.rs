@@ -64,7 +64,7 @@ impl Services {
     /// A new state machine of this service.
     pub(crate) fn make(&self, name: &str) -> Option<Box<dyn StateMachine>> {
         match name {
-            CATALOG => Some(Box::new(crate::catalog_machine::Machine)),
+            CATALOG => Some(Box::new(roadstead_cluster::machine::Machine)),
             TENANT => Some(Box::<roadstead_kv::tenant::Tenant>::default()),
             _ => self.by_name.get(name).map(|factory| factory()),
         }

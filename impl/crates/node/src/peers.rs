@@ -1,13 +1,13 @@
 //! Records the data directories and the addresses of peers.
 
 use crate::{
-    catalog::LocalCatalog,
     introductions::Introductions,
     options::NodeOptions,
     waiting::{Change, Waiting},
     workers::Workers,
 };
 use roadstead_base::settings::HostPort;
+use roadstead_cluster::catalog::LocalCatalog;
 use roadstead_net::port::{PeerOptions, Port};
 use roadstead_shard::Shard;
 use roadstead_spec::{

@@ -2,13 +2,14 @@
 //! approved that, and erases what deleted replicas have left in the files.
 
 use crate::{
-    catalog::LocalCatalog,
     data_dir::{DataDir, Erasing},
     readers::Readers,
     waiting::{Change, Waiting},
     workers::Workers,
 };
-use roadstead_base::{catalog::Catalog, env::clock::unix_time};
+use roadstead_api::catalog::Catalog;
+use roadstead_base::env::clock::unix_time;
+use roadstead_cluster::catalog::LocalCatalog;
 use roadstead_kv::tenant::parse_genesis;
 use roadstead_spec::{
     GroupId,

@@ -1,12 +1,13 @@
 //! Proposes the orders of a restore, which only a node may do.
 
-use crate::{command::Command, handle::Handle, router::Retry};
+use crate::{command::Command, handle::Handle};
 use bytes::Bytes;
 use roadstead_backup::{Fault, Restorable, Target};
 use roadstead_base::{
     response::{Rejection, Response},
     restore::{Begin, Hash, Message, Order, Origin, Progress, Status},
 };
+use roadstead_rt::retry::Retry;
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, version::Release, wire::body::Consistency};
 use std::time::Duration;

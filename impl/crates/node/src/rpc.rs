@@ -26,7 +26,7 @@ pub(crate) enum Method {
         founder: NodeId,
         from: i32,
     },
-    /// A message of [`crate::cluster`] follows.
+    /// A message of [`roadstead_cluster`] follows.
     Cluster,
     /// The answer is a string of JSON, so that later releases can add fields.
     Diagnostics {

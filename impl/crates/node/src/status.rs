@@ -10,7 +10,6 @@ pub(crate) use surveyed::Surveyed;
 
 use crate::{
     NodeOptions,
-    catalog::LocalCatalog,
     command::{Observation, Remembered},
     conditions::NotApplying,
     data_dir::DataDir,
@@ -21,7 +20,8 @@ use crate::{
     peers::Peers,
     workers::Workers,
 };
-use roadstead_base::api_types::{Alarm, NodeStatus, PeerState, PeerStatus, StorageStatus};
+use roadstead_api::types::{Alarm, NodeStatus, PeerState, PeerStatus, StorageStatus};
+use roadstead_cluster::catalog::LocalCatalog;
 use roadstead_net::port::{LinkState, Port, PortStatus};
 use roadstead_rt::time::Instant;
 use roadstead_shard::Shard;

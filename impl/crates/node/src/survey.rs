@@ -5,12 +5,12 @@ use crate::{
     local_node::LocalNode,
     rpc::{Method, NoReport, PAGES_MAX},
 };
-use roadstead_base::{
-    api_types::TransferStatus,
-    env::clock::unix_time,
+use roadstead_api::{
     health::Diagnostics,
     overview::{Election, EventRow},
+    types::TransferStatus,
 };
+use roadstead_base::env::clock::unix_time;
 use roadstead_shard::Summary;
 use roadstead_spec::{
     GroupId, NodeId,
@@ -46,7 +46,7 @@ pub struct NodeReport {
     pub events: Vec<EventRow>,
 }
 
-/// An [`Alarm`](roadstead_base::api_types::Alarm) in the compact encoding between nodes.
+/// An [`Alarm`](roadstead_api::types::Alarm) in the compact encoding between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AlarmReport {
     /// What it is.

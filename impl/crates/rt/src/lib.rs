@@ -6,6 +6,7 @@
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "this crate wraps them")]
 
+pub mod retry;
 mod schedule;
 pub mod task;
 pub mod tcp;

@@ -1,8 +1,8 @@
 //! Says what is wrong and what to do: once per cause, however many groups it affects.
 
 use crate::{
-    types::{Equivocation, GroupState, GroupStatus, Role},
     overview::Problem,
+    types::{Equivocation, GroupState, GroupStatus, Role},
 };
 use roadstead_spec::{
     GroupId, NodeId,

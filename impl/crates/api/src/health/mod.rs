@@ -8,8 +8,8 @@ pub use explain::{Explainer, complaints};
 pub use view::{GroupView, MemberView, Statuses};
 
 use crate::{
-    types::{Alarm, GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus, Role},
     catalog::{Head, Progress},
+    types::{Alarm, GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus, Role},
 };
 use roadstead_base::env::clock::unix_time;
 use roadstead_spec::{

@@ -4,12 +4,9 @@
 //! line has all records, so any prefix of whole lines is a consistent, older copy.
 
 use super::LocalCatalog;
-use crate::Data;
 use parking_lot::Mutex;
-use roadstead_base::{
-    catalog::{Catalog, Head},
-    env::fs::{self, Mode},
-};
+use roadstead_api::catalog::{Catalog, Head};
+use roadstead_base::env::fs::{self, Mode};
 use roadstead_rt::worker;
 use roadstead_spec::{
     NodeId,
@@ -30,9 +27,11 @@ const SLACK_BYTES: usize = 1 << 20;
 /// Updates within this time share an fsync.
 const SAVE_INTERVAL: Duration = Duration::from_millis(200);
 
+/// The copy in memory, and what its file lacks.
 #[derive(Debug, Default)]
-pub(crate) struct LocalCopy {
-    pub(crate) current: watch::Sender<Option<Catalog>>,
+pub struct LocalCopy {
+    /// `None` if the node has never had a copy.
+    pub current: watch::Sender<Option<Catalog>>,
     directory: Option<PathBuf>,
 
     unsaved: Mutex<Unsaved>,
@@ -46,8 +45,8 @@ struct Unsaved {
 }
 
 impl LocalCopy {
-    pub(crate) fn open(data: &Data) -> Self {
-        let Data::Folder(directory) = data else { return Self::default() };
+    /// Reads the file in a data directory.
+    pub fn open(directory: &Path) -> Self {
         let catalog = match fs::read(directory.join(FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             read => Some(parse(&read.unwrap_or_default())),
@@ -57,11 +56,12 @@ impl LocalCopy {
                 "the file {FILE} is corrupt; fetching the catalog from the other nodes again"
             );
         }
-        let (current, directory) = (watch::Sender::new(catalog), Some(directory.clone()));
+        let (current, directory) = (watch::Sender::new(catalog), Some(directory.to_owned()));
         Self { current, directory, ..Self::default() }
     }
 
-    pub(crate) fn head(&self) -> Head {
+    /// Its version, or the default without a copy.
+    pub fn head(&self) -> Head {
         self.current.borrow().as_ref().map(|it| it.head).unwrap_or_default()
     }
 
@@ -114,8 +114,21 @@ impl LocalCopy {
     }
 }
 
+/// Replaces the copy of a stopped node.
+pub fn write_copy(dir: &Path, catalog: &Catalog) -> io::Result<()> {
+    let copy = LocalCopy::default();
+    copy.current.send_replace(Some(catalog.clone()));
+    copy.save(dir)
+}
+
+/// The copy of a stopped node, if it has an intact one.
+pub fn read_copy(dir: &Path) -> Option<Catalog> {
+    let copy = LocalCopy::open(dir);
+    copy.current.send_replace(None).filter(|it| it.head != Head::default())
+}
+
 /// Saves the copy after each change, for as long as the node runs.
-pub(crate) async fn keep_saved(catalog: Arc<LocalCatalog>) {
+pub async fn keep_saved(catalog: Arc<LocalCatalog>) {
     let (mut changes, mut has_failed) = (catalog.copy.current.subscribe(), false);
     while let Some(directory) = catalog.copy.directory.clone()
         && (has_failed || changes.changed().await.is_ok())

@@ -1,10 +1,8 @@
 //! Which of this node's replicas have changed, in order. A controller fetches only those, so the
 //! cost of watching a node does not grow with its idle groups.
 
-use roadstead_base::{
-    catalog::Head,
-    env::{batch_size, random},
-};
+use roadstead_api::catalog::Head;
+use roadstead_base::env::{batch_size, random};
 use roadstead_spec::{
     GroupId,
     cluster::{NodeReport, Replica},
@@ -17,13 +15,14 @@ const PAGE_GROUPS: usize = 250;
 
 /// How far a reader has got. One from before a restart reads everything again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Cursor {
+pub struct Cursor {
     pub(crate) session: u64,
     position: u64,
 }
 
+/// The last change of each replica.
 #[derive(Debug, Default)]
-pub(crate) struct Journal {
+pub struct Journal {
     session: OnceLock<u64>,
     changes: watch::Sender<Changes>,
 }
@@ -37,7 +36,7 @@ struct Changes {
 
 impl Journal {
     /// A replica has changed, or with `None` the node itself.
-    pub(crate) fn note(&self, group: Option<GroupId>) {
+    pub fn note(&self, group: Option<GroupId>) {
         self.changes.send_modify(|it| {
             it.last += 1;
             if let Some(group) = group {
@@ -56,7 +55,7 @@ impl Journal {
     }
 
     /// The next groups, the cursor behind them, and whether there are more.
-    pub(crate) fn page(&self, since: Cursor) -> (Vec<GroupId>, Cursor, bool) {
+    pub fn page(&self, since: Cursor) -> (Vec<GroupId>, Cursor, bool) {
         let changes = self.changes.borrow();
         let after = if since == self.at(since.position) { since.position } else { 0 };
         let mut later = changes.groups.range(after.saturating_add(1)..);
@@ -68,13 +67,17 @@ impl Journal {
 
 /// A node, and those of its replicas that have changed.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Inventory {
+pub struct Inventory {
     /// Of its copy of the catalog.
-    pub(crate) head: Head,
+    pub head: Head,
     /// Its wall clock, as Unix time in seconds.
-    pub(crate) time: u64,
-    pub(crate) cursor: Cursor,
-    pub(crate) has_more: bool,
-    pub(crate) node: NodeReport,
-    pub(crate) replicas: Vec<(GroupId, Option<Replica>)>,
+    pub time: u64,
+    /// Where the next page begins.
+    pub cursor: Cursor,
+    /// Whether there is a next page.
+    pub has_more: bool,
+    /// The node itself.
+    pub node: NodeReport,
+    /// `None` for one that is gone.
+    pub replicas: Vec<(GroupId, Option<Replica>)>,
 }

@@ -6,21 +6,16 @@ use super::{
     poller::fetch,
     store,
 };
-use crate::{
-    GroupOptions,
-    catalog::{Cursor, FIRST_ID},
-    router::Retry,
-};
-use roadstead_base::{
-    api_types::{ErrorBody, ErrorCode},
+use crate::catalog::{Cursor, FIRST_ID};
+use roadstead_api::{
     catalog::{Applied, Head, Lineage},
-    env::clock::unix_time,
+    types::{ErrorBody, ErrorCode},
 };
+use roadstead_base::env::clock::unix_time;
+use roadstead_rt::retry::Retry;
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
-    cluster::{
-        CATALOG, Hold, Intent, Observed, Record, Request, adopter, catalog_founders, decide,
-    },
+    cluster::{Hold, Intent, Observed, Record, Request, adopter, catalog_founders, decide},
 };
 use std::{collections::BTreeSet, time::Duration};
 
@@ -131,11 +126,10 @@ pub(super) async fn found(
             _ => return Err(unavailable(format!("node {node} stopped responding; try again"))),
         }
     }
-    let incarnation =
-        GroupOptions::raft(group, CATALOG, &founders).incarnation(handle.catalog().cluster);
+    let incarnation = handle.node.catalog_incarnation(group, &founders);
     let (records, lineage) =
         (Vec::from_iter(intent.records()), next_lineage(known, group, incarnation));
-    let mut applied = roadstead_base::catalog::applied(&records);
+    let mut applied = roadstead_api::catalog::applied(&records);
     applied.head = fill(handle, lineage, &records).await?;
     Ok(applied)
 }

@@ -5,19 +5,11 @@ use super::{
     controller::Event,
     message::{Call, Controller, Message, Reply, send_directly, unavailable},
 };
-use crate::{
-    GroupError, GroupOptions,
-    command::{ClusterCommand, Command},
-};
+use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
-use roadstead_base::{api_types::ErrorBody, catalog::Head};
+use roadstead_api::{catalog::Head, types::ErrorBody};
 use roadstead_rt::time::timeout;
-use roadstead_shard::ReplyTo;
-use roadstead_spec::{
-    NodeId,
-    cluster::{Action, CATALOG},
-};
-use roadstead_store::RegistryError;
+use roadstead_spec::{NodeId, cluster::Action};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -25,16 +17,14 @@ use tokio::sync::oneshot;
 pub(super) const HOLD: Duration = Duration::from_secs(1);
 const FORWARD_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
-/// Begins to serve a peer's message. False if it is malformed.
-pub(crate) fn serve(handle: &ClusterHandle, to: ReplyTo, message: &[u8]) -> bool {
-    let (handle, Ok(message)) = (handle.clone(), serde_json::from_slice(message)) else {
-        return false;
-    };
-    roadstead_rt::spawn(async move {
-        let reply = serde_json::to_vec(&reply(&handle, message).await).unwrap_or_default();
-        handle.node().respond_to_call(to, reply.into()).await;
-    });
-    true
+impl ClusterHandle {
+    /// The reply to a peer's message. `None` if the message is malformed.
+    pub fn respond(&self, message: &[u8]) -> Option<impl Future<Output = Bytes> + use<>> {
+        let (handle, message) = (self.clone(), serde_json::from_slice(message).ok()?);
+        Some(async move {
+            serde_json::to_vec(&reply(&handle, message).await).unwrap_or_default().into()
+        })
+    }
 }
 
 /// Boxed, since a rebuild sends messages to this node too.
@@ -47,15 +37,11 @@ pub(super) fn reply(handle: &ClusterHandle, message: Message) -> BoxFuture<'_, R
                     roadstead_rt::spawn(async move { follow(&handle, from).await });
                 }
                 let _ = timeout(HOLD, handle.catalog().journal.changed(since)).await;
-                let inventory =
-                    handle.node().ask(|it| Command::Cluster(ClusterCommand::Inventory(since, it)));
-                Ok(inventory.await.map_or(Reply::Silence, Reply::Inventory))
+                Ok(handle.node.inventory(since).await.map_or(Reply::Silence, Reply::Inventory))
             }
             Message::Act { from, actions, forget } => act(handle, from, actions, forget).await,
             Message::Found { group, founders } => {
-                let options = GroupOptions::raft(group, CATALOG, &founders);
-                let founded =
-                    handle.node().ask(|it| Command::Cluster(ClusterCommand::Found(options, it)));
+                let founded = handle.node.found_catalog(group, &founders, None);
                 founded.await.map_or(Ok(Reply::Silence), |it| {
                     it.map(|_| Reply::Acted(Vec::new())).map_err(unavailable)
                 })
@@ -66,7 +52,7 @@ pub(super) fn reply(handle: &ClusterHandle, message: Message) -> BoxFuture<'_, R
             Message::Call(it) => Ok(call(handle, it).await.unwrap_or(Reply::NoController)),
             Message::Forward { to, message, timeout } => {
                 let is_first_hop = !matches!(*message, Message::Forward { .. });
-                if !is_first_hop || !handle.router.is_connected_to(to) {
+                if !is_first_hop || !handle.node.is_connected_to(to) {
                     return Reply::NotConnected;
                 }
                 Ok(send_directly(handle, to, *message, timeout.min(FORWARD_TIMEOUT_MAX)).await)
@@ -74,10 +60,6 @@ pub(super) fn reply(handle: &ClusterHandle, message: Message) -> BoxFuture<'_, R
         };
         reply.unwrap_or_else(Reply::Failed)
     })
-}
-
-async fn tell(handle: &ClusterHandle, command: ClusterCommand) {
-    let _ = handle.node().commands.send(Command::Cluster(command)).await;
 }
 
 /// Brings the copy up to the controller's version.
@@ -103,7 +85,7 @@ async fn follow(handle: &ClusterHandle, from: Controller) -> Result<(), ErrorBod
 /// Brings the copy up to `wanted`, or as far as the catalog goes.
 pub(super) async fn catch_up(handle: &ClusterHandle, wanted: Head) -> Result<(), ErrorBody> {
     let returned = handle.sync_copy(wanted).await?;
-    tell(handle, ClusterCommand::AddPeers { returned }).await;
+    handle.node.add_peers(returned).await;
     Ok(())
 }
 
@@ -115,27 +97,13 @@ async fn act(
 ) -> Result<Reply, ErrorBody> {
     follow(handle, from).await?;
     for node in forget {
-        tell(handle, ClusterCommand::Forget(node)).await;
+        handle.node.forget_peer(node).await;
     }
     let failures = join_all(actions.into_iter().map(|action| async move {
-        let done =
-            handle.node().ask(|it| Command::Cluster(ClusterCommand::Act(action.clone(), it))).await;
-        let why = explain(&action, &done?.err()?);
+        let why = handle.node.act(&action).await?.to_string();
         Some((action, why))
     }));
     Ok(Reply::Acted(failures.await.into_iter().flatten().collect()))
-}
-
-/// Why an action has failed, for the operator.
-fn explain(Action { node, group, .. }: &Action, error: &GroupError) -> String {
-    match error {
-        // Only a node that reports no replica is asked to create one.
-        GroupError::Registry { reason: RegistryError::Exists(_), .. } => format!(
-            "node {node} has left group {group} but still stores its old replica; `roadstead group \
-             remove {group} --only-on {node} --yes` deletes the replica"
-        ),
-        _ => error.to_string(),
-    }
 }
 
 async fn call(handle: &ClusterHandle, call: Call) -> Option<Reply> {

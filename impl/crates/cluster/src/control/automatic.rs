@@ -7,16 +7,12 @@ use super::{
     message::{failure, unavailable},
     refresh::first_copy,
 };
-use crate::{
-    GroupOptions,
-    catalog::FIRST_ID,
-    command::{ClusterCommand, Command},
-};
-use roadstead_base::{
-    api_types::{ErrorBody, ErrorCode, PeerState},
+use crate::catalog::FIRST_ID;
+use roadstead_api::{
     catalog::{Head, Lineage},
-    env::clock::unix_time,
+    types::{ErrorBody, ErrorCode, PeerState},
 };
+use roadstead_base::env::clock::unix_time;
 use roadstead_rt::time::{sleep, timeout};
 use roadstead_spec::{
     cluster::{CATALOG, Hold, Intent, Observed, Request, adopter, decide, raise_version},
@@ -75,7 +71,7 @@ impl ClusterHandle {
 async fn run(handle: &ClusterHandle) {
     let (mut pause, mut survey_pause) = (PAUSE_MIN, PAUSE_MIN);
     while !handle.catalog().exists()
-        && let Some(status) = handle.node().status().await
+        && let Some(status) = handle.node.status().await
     {
         let is_connected = status.peers.iter().all(|it| it.state == PeerState::Connected);
         if !is_connected || status.cluster_version <= Some(Release::PREVIOUS) {
@@ -115,10 +111,8 @@ async fn create(handle: &ClusterHandle, observed: &Observed) -> Result<(), Error
     } else {
         let highest = FIRST_ID.get() - if observed.nodes().len() > 1 { 1 } else { 2 };
         let group = free_id(highest, &intent, observed, Head::default());
-        let (options, heard) = (GroupOptions::raft(group, CATALOG, &[own]), observed.known_nodes());
-        let created =
-            handle.node().ask(|it| Command::Cluster(ClusterCommand::Adopt(options, heard, it)));
-        let created = created.await.ok_or_else(|| unavailable("the node's peers have changed"))?;
+        let created = handle.node.found_catalog(group, &[own], Some(observed.known_nodes())).await;
+        let created = created.ok_or_else(|| unavailable("the node's peers have changed"))?;
         (group, created.map_err(unavailable)?)
     };
     let head = fill(handle, lineage, &Vec::from_iter(intent.records())).await?;

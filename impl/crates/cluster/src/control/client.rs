@@ -4,17 +4,15 @@ use super::{
     ClusterHandle, adopt,
     message::{Call, Message, Reply, failure, send, unavailable},
 };
-use crate::{
-    GroupOptions,
-    command::{ClusterCommand, Command},
-    router::Retry,
-};
-use roadstead_base::{
-    api_types::{ErrorBody, ErrorCode},
+use roadstead_api::{
     catalog::{Applied, Catalog, Progress},
-    settings::HostPort,
+    types::{ErrorBody, ErrorCode},
 };
-use roadstead_rt::time::{Instant, sleep};
+use roadstead_base::settings::HostPort;
+use roadstead_rt::{
+    retry::Retry,
+    time::{Instant, sleep},
+};
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{CATALOG, Operator, Request},
@@ -32,8 +30,8 @@ const RECORD_OVERHEAD_BYTES: usize = 768;
 const TEXT_BYTES_MAX: usize = 256;
 
 impl ClusterHandle {
-    /// See [`crate::Handle::change_cluster`].
-    pub(crate) async fn change_cluster(
+    /// Records a change in the catalog, through the controller.
+    pub async fn change_cluster(
         &self,
         caller: &str,
         mut request: Request,
@@ -65,8 +63,8 @@ impl ClusterHandle {
         }
     }
 
-    /// See [`crate::Handle::cluster_progress`].
-    pub(crate) async fn cluster_progress(
+    /// The controller's remaining work for these groups.
+    pub async fn cluster_progress(
         &self,
         groups: RangeInclusive<GroupId>,
         timeout: Duration,
@@ -78,12 +76,8 @@ impl ClusterHandle {
         }
     }
 
-    /// See [`crate::Handle::adopt_cluster`].
-    pub(crate) async fn adopt_cluster(
-        &self,
-        caller: &str,
-        rebuilds: bool,
-    ) -> Result<Applied, ErrorBody> {
+    /// Creates or rebuilds the catalog, and adds all unrecorded groups to it.
+    pub async fn adopt_cluster(&self, caller: &str, rebuilds: bool) -> Result<Applied, ErrorBody> {
         let none = GroupId::DEFAULT..=GroupId::DEFAULT;
         if rebuilds && self.cluster_progress(none, FAILOVER).await.is_ok() {
             let hint = "nothing was changed; retry without --rebuild (library: `rebuilds`)";
@@ -106,7 +100,7 @@ impl ClusterHandle {
     }
 
     /// Keeps the catalog from undoing what an operator does to a peer directly.
-    pub(crate) async fn record_address(&self, node: NodeId, address: Option<String>) {
+    pub async fn record_address(&self, node: NodeId, address: Option<String>) {
         let is_listed = |it: &Catalog| it.intent.nodes().contains_key(&node);
         let is_leaving =
             self.catalog().read(|it| is_listed(it).then(|| it.intent.is_leaving(node)));
@@ -144,11 +138,8 @@ impl ClusterHandle {
                             .to_owned(),
                     );
                 }
-                let mut options = GroupOptions::raft(new.first, &new.service, &[]);
-                options.genesis.clone_from(&new.genesis);
-                let checked =
-                    self.node().ask(|it| Command::Cluster(ClusterCommand::Check(options, it)));
-                checked.await.unwrap_or(Ok(())).map_err(|why| why.to_string())
+                let refusal = self.node.check_group(new.first, &new.service, &new.genesis).await;
+                refusal.map_or(Ok(()), |why| Err(why.to_string()))
             }
             Request::AddNode { address, .. } => {
                 address.parse::<HostPort>().map(drop).map_err(|why| why.to_string())

@@ -11,7 +11,8 @@ use super::{
 };
 use crate::catalog::Inventory;
 use futures_util::future::join_all;
-use roadstead_base::{api_types::ErrorBody, catalog::Head, env::clock::unix_time};
+use roadstead_api::{catalog::Head, types::ErrorBody};
+use roadstead_base::env::clock::unix_time;
 use roadstead_rt::{
     task::AbortHandle,
     time::{Instant, sleep, timeout},
@@ -53,10 +54,11 @@ pub(super) enum Event {
 
 /// A controller for each catalog that this node leads. It ends when its sender is dropped.
 #[derive(Debug, Default)]
-pub(crate) struct Controllers(BTreeMap<GroupId, oneshot::Sender<()>>);
+pub struct Controllers(BTreeMap<GroupId, oneshot::Sender<()>>);
 
 impl Controllers {
-    pub(crate) fn set(&mut self, handle: &ClusterHandle, group: GroupId, leads: bool) {
+    /// Starts or stops the controller of a catalog.
+    pub fn set(&mut self, handle: &ClusterHandle, group: GroupId, leads: bool) {
         if !leads {
             self.0.remove(&group);
         } else if !self.0.contains_key(&group) {
@@ -161,7 +163,7 @@ impl<'a> Driver<'a> {
     fn expects_report(&self) -> bool {
         let reports = self.controller.observed().nodes();
         let mut silent = self.pollers.keys().filter(|it| !reports.contains_key(it));
-        silent.any(|it| self.handle.router.is_connected_to(*it))
+        silent.any(|it| self.handle.node.is_connected_to(*it))
     }
 
     fn now(&self) -> u64 {
@@ -222,7 +224,7 @@ impl<'a> Driver<'a> {
             Event::Call(Call::Progress { first, last }, reply) => {
                 self.step().await?;
                 let mut progress =
-                    roadstead_base::catalog::progress(&self.controller, self.now(), first..=last);
+                    roadstead_api::catalog::progress(&self.controller, self.now(), first..=last);
                 (progress.controller, progress.head) = (self.handle.catalog().node, self.head());
                 let _ = reply.send(Reply::Progress(progress));
             }
@@ -254,7 +256,7 @@ impl<'a> Driver<'a> {
     ) -> Result<(), ErrorBody> {
         // First, since a large request takes several entries, and may be cut short.
         records.insert(0, self.intent.next_audit(unix_time().as_secs(), caller, change));
-        let mut applied = roadstead_base::catalog::applied(&records);
+        let mut applied = roadstead_api::catalog::applied(&records);
         self.commit(records).await?;
         applied.head = self.head();
         self.spread(vec![(reply, Reply::Applied(applied))]);

@@ -1,8 +1,8 @@
 //! Reads the whole catalog for a backup.
 
 use super::{ClusterHandle, store};
+use roadstead_api::catalog::Catalog;
 use roadstead_backup::CatalogCopy;
-use roadstead_base::catalog::Catalog;
 use roadstead_rt::time::timeout;
 use std::time::Duration;
 

@@ -5,8 +5,7 @@ use super::{
     ClusterHandle,
     adopt::{found, observe},
 };
-use crate::command::Command;
-use roadstead_base::api_types::{NodeStatus, Role};
+use roadstead_api::types::{NodeStatus, Role};
 use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::{
     GroupId, NodeId,
@@ -22,8 +21,8 @@ const GRACE: Duration = Duration::from_secs(5);
 pub(super) async fn run(handle: &ClusterHandle) {
     let Some(group) = handle.catalog().options.follows else { return };
     let mut absent_since = BTreeMap::new();
-    while let Some(status) = handle.node().status().await {
-        let led = handle.node().group(group).await.filter(|it| it.role == Role::Leader);
+    while let Some(status) = handle.node.status().await {
+        let led = handle.node.group(group).await.filter(|it| it.role == Role::Leader);
         let absent =
             led.as_ref().map_or_else(Vec::new, |it| absent(handle, &status, &it.everybody()));
         let since = |node| (node, absent_since.get(&node).copied().unwrap_or_else(Instant::now));
@@ -50,9 +49,9 @@ async fn delete_replaced(handle: &ClusterHandle) {
         Vec::from_iter(replaced.map(|it| *it.0))
     });
     for group in replaced.unwrap_or_default() {
-        if handle.node().group(group).await.is_some() {
+        if handle.node.group(group).await.is_some() {
             // The next round tries again.
-            let _ = handle.node().remove_group(group).await;
+            handle.node.remove_group(group).await;
         }
     }
 }
@@ -63,7 +62,7 @@ fn absent(handle: &ClusterHandle, status: &NodeStatus, members: &[u32]) -> Vec<N
         Vec::from_iter(it.intent.nodes().keys().copied().filter(|id| !it.intent.is_leaving(*id)))
     });
     let nodes = status.peers.iter().map(|it| NodeId(it.id)).chain(listed.unwrap_or_default());
-    nodes.filter(|it| !members.contains(&it.0) && !handle.router.is_connected_to(*it)).collect()
+    nodes.filter(|it| !members.contains(&it.0) && !handle.node.is_connected_to(*it)).collect()
 }
 
 fn catalog(handle: &ClusterHandle) -> Option<GroupId> {
@@ -72,7 +71,7 @@ fn catalog(handle: &ClusterHandle) -> Option<GroupId> {
 
 async fn lacks_leader(handle: &ClusterHandle) -> bool {
     let Some(group) = catalog(handle) else { return false };
-    handle.node().group(group).await.is_none_or(|it| it.leader.is_none())
+    handle.node.group(group).await.is_none_or(|it| it.leader.is_none())
 }
 
 async fn repair(handle: &ClusterHandle, status: &NodeStatus, due: &[NodeId]) {
@@ -89,7 +88,7 @@ async fn repair(handle: &ClusterHandle, status: &NodeStatus, due: &[NodeId]) {
     for node in former_members(&intent, &observed).into_iter().filter(|it| due.contains(it)) {
         if status.peers.iter().any(|it| it.id == node.0) {
             tracing::info!(%node, "forgetting a removed member");
-            handle.node().ask(|reply| Command::Address { node, address: None, reply }).await;
+            handle.node.remove_address(node).await;
         }
         if intent.nodes().contains_key(&node) && !lacks_leader(handle).await {
             let request = Request::RemoveNode { node, successor: None };

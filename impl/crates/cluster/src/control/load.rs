@@ -1,7 +1,8 @@
 //! Reads the catalog for a new controller.
 
 use super::{ClusterHandle, adopt, message::unavailable, store};
-use roadstead_base::{api_types::ErrorBody, catalog::Head};
+use crate::catalog::FIRST_ID;
+use roadstead_api::{catalog::Head, types::ErrorBody};
 use roadstead_spec::{
     GroupId,
     cluster::{Group, GroupState, Intent, Record, Replica, SharedSettings},
@@ -14,7 +15,7 @@ pub(super) async fn load(
 ) -> Result<(Head, Intent), ErrorBody> {
     let (catalog, known) = (handle.catalog(), handle.catalog().copy.head());
     let status = handle
-        .node()
+        .node
         .group(group)
         .await
         .ok_or_else(|| unavailable("the catalog group is no longer on this node"))?;
@@ -22,7 +23,7 @@ pub(super) async fn load(
     let (head, records) = store::read(handle, group, Head::default()).await?;
     let mut intent = Intent::from_iter(records);
     let records = if head.lineage == Head::default().lineage {
-        let founded = catalog.founded_group().map(|it| it.incarnation(catalog.cluster));
+        let founded = catalog.founders().map(|it| handle.node.catalog_incarnation(FIRST_ID, it));
         if founded != Some(lineage.incarnation) || known != Head::default() {
             return Err(unavailable(
                 "the catalog is empty; run `roadstead cluster adopt --yes` \

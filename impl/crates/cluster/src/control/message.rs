@@ -1,19 +1,15 @@
-//! What nodes say to each other about the catalog. Messages travel as [calls](crate::rpc), in JSON,
-//! so that later releases can add fields.
+//! What nodes say to each other about the catalog. Messages travel as
+//! [calls](crate::Node::call_peer), in JSON, so that later releases can add fields.
 
 use super::{ClusterHandle, agent};
-use crate::{
-    catalog::{Cursor, Inventory},
-    router::Retry,
-    rpc::Method,
-};
-use bytes::Bytes;
-use roadstead_base::{
-    api_types::{ErrorBody, ErrorCode},
+use crate::catalog::{Cursor, Inventory};
+use roadstead_api::{
     catalog::{Applied, Head, Progress},
-    response::{Rejection, Response},
     tenants::TenantResponse,
+    types::{ErrorBody, ErrorCode},
 };
+use roadstead_base::response::{Rejection, Response};
+use roadstead_rt::retry::Retry;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{Action, Intent, Refusal, Request, TenantRefusal, TenantRequest},
@@ -143,7 +139,7 @@ pub(super) async fn send(
     timeout: Duration,
 ) -> Reply {
     let retry = Retry::within(timeout);
-    for relay in handle.router.relays_to(to) {
+    for relay in handle.node.relays_to(to) {
         let timeout = retry.left();
         let forward = Message::Forward { to, message: Box::new(message.clone()), timeout };
         match send_directly(handle, relay, forward, timeout).await {
@@ -164,11 +160,10 @@ pub(super) async fn send_directly(
         let reply = roadstead_rt::time::timeout(timeout, agent::reply(handle, message));
         return reply.await.unwrap_or(Reply::Silence);
     }
-    let mut bytes = postcard::to_allocvec(&Method::Cluster).unwrap_or_default();
-    let _ = serde_json::to_writer(&mut bytes, &message);
-    let (bytes, mut retry) = (Bytes::from(bytes), Retry::within(timeout));
+    let (bytes, mut retry) =
+        (serde_json::to_vec(&message).unwrap_or_default(), Retry::within(timeout));
     loop {
-        return match handle.node().call_peer(to, bytes.clone(), retry.left()).await {
+        return match handle.node.call_peer(to, &bytes, retry.left()).await {
             Response::Answered { answer, .. } => {
                 serde_json::from_slice(&answer).unwrap_or(Reply::Silence)
             }

@@ -20,16 +20,15 @@ mod message;
 mod policies;
 mod poller;
 mod refresh;
-pub(crate) mod restored;
 mod store;
 mod tenants;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use agent::serve;
-pub(crate) use controller::Controllers;
+pub use controller::Controllers;
+pub use store::first_write;
 
-use crate::{catalog::LocalCatalog, local_node::LocalNode, router::Router};
+use crate::{catalog::LocalCatalog, node::Node};
 use parking_lot::Mutex;
 use roadstead_spec::NodeId;
 use std::sync::Arc;
@@ -38,12 +37,13 @@ use tokio::sync::mpsc;
 /// Changes and reads the catalog, from any node.
 #[derive(Clone, Debug)]
 pub struct ClusterHandle {
-    pub(crate) router: Router,
+    node: Arc<dyn Node>,
     shared: Arc<Shared>,
 }
 
+/// What the handles of one node share.
 #[derive(Debug, Default)]
-struct Shared {
+pub struct Shared {
     refresh: Mutex<refresh::Refresh>,
     /// Held while the copy catches up.
     syncing: tokio::sync::Mutex<()>,
@@ -54,15 +54,12 @@ struct Shared {
 }
 
 impl ClusterHandle {
-    pub(crate) fn new(router: Router) -> Self {
-        Self { router, shared: Arc::default() }
+    /// A handle that works through this node.
+    pub fn new(node: Arc<dyn Node>, shared: Arc<Shared>) -> Self {
+        Self { node, shared }
     }
 
-    pub(crate) const fn node(&self) -> &LocalNode {
-        &self.router.node
-    }
-
-    pub(crate) fn catalog(&self) -> &LocalCatalog {
-        &self.router.node.catalog
+    fn catalog(&self) -> &LocalCatalog {
+        self.node.catalog()
     }
 }

@@ -5,16 +5,13 @@ use super::{
     controller::Event,
     message::{Reply, failure},
 };
-use crate::router::{Scope, Target};
 use bytes::Bytes;
-use roadstead_base::{api_types::ErrorCode, response::Response, tenants::TenantResponse};
+use roadstead_api::{tenants::TenantResponse, types::ErrorCode};
 use roadstead_kv::{KvError, NodeRequest};
-use roadstead_shard::Operation;
 use roadstead_spec::{
     GroupId, Incarnation,
     cluster::{Group, Intent, Observed},
     tenant::Policy,
-    wire::body::Consistency,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -69,7 +66,7 @@ impl Waiter {
         } else if tenant.is_effective() || !self.recorded.is_listed() {
             let mut response = TenantResponse::default();
             (response.tenant, response.changed) =
-                (roadstead_base::tenants::describe(id, group), self.changed);
+                (roadstead_api::tenants::describe(id, group), self.changed);
             Some(Reply::Tenant(Box::new(response)))
         } else if now - self.since_ms >= WAIT_MS {
             let error = format!("tenant {name}: the change is recorded, but not in effect yet");
@@ -164,17 +161,15 @@ async fn exchange(
     group: GroupId,
     wanted: Option<Policy>,
 ) -> Result<Policy, String> {
-    let operation = match wanted {
-        Some(policy) => {
-            Operation::Write(NodeRequest::<Bytes>::SetPolicy(Box::new(policy)).encode())
-        }
-        None => Operation::Query {
-            bytes: NodeRequest::<Bytes>::Policy.encode(),
-            consistency: Consistency::Linearizable,
-        },
+    let response = match wanted {
+        Some(policy) => handle.node.write(
+            group,
+            NodeRequest::<Bytes>::SetPolicy(Box::new(policy)).encode(),
+            TIMEOUT,
+        ),
+        None => handle.node.read(group, NodeRequest::<Bytes>::Policy.encode(), TIMEOUT),
     };
-    let target = Target { scope: Scope::Relay, as_node: true, ..Target::new(group, TIMEOUT) };
-    let answer = Response::from(handle.router.send(target, operation).await).answer();
+    let answer = response.await.answer();
     match roadstead_kv::decode::<Result<Policy, KvError>>(&answer.map_err(|it| it.to_string())?) {
         Ok(policy) => policy.map_err(|it| it.to_string()),
         Err(_) => Err("failed to decode the policy returned by the tenant's group".to_owned()),

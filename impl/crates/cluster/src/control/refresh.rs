@@ -2,7 +2,7 @@
 //! that, so all callers share one read at a time.
 
 use super::{ClusterHandle, agent, store};
-use roadstead_base::{api_types::ErrorBody, catalog::Head};
+use roadstead_api::{catalog::Head, types::ErrorBody};
 use roadstead_rt::time::{sleep, timeout};
 use roadstead_spec::NodeId;
 use std::time::Duration;
@@ -47,7 +47,7 @@ impl ClusterHandle {
     }
 
     /// Catches up with at least `wanted`. Returns the nodes that have become active.
-    pub(crate) async fn sync_copy(&self, wanted: Head) -> Result<Vec<NodeId>, ErrorBody> {
+    pub(super) async fn sync_copy(&self, wanted: Head) -> Result<Vec<NodeId>, ErrorBody> {
         let (copy, _syncing) = (&self.catalog().copy, self.shared.syncing.lock().await);
         let known = copy.head();
         if known >= wanted {

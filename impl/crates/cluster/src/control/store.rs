@@ -1,19 +1,14 @@
-//! Reads and writes the catalog's [state machine](crate::catalog_machine), wherever it runs.
+//! Reads and writes the catalog's [state machine](crate::machine), wherever it runs.
 
 use super::{ClusterHandle, message::unavailable};
-use crate::{
-    catalog_machine::{PAGE_BYTES, Page, Write, decode, encode},
-    router::{Scope, Target},
-};
+use crate::machine::{PAGE_BYTES, Page, Write, decode, encode};
 use bytes::Bytes;
-use roadstead_base::{
-    api_types::ErrorBody,
-    catalog::{Head, Lineage},
-    env::batch_size,
-    response::Response,
+use roadstead_api::{
+    catalog::{Catalog, Head, Lineage},
+    types::ErrorBody,
 };
-use roadstead_shard::Operation;
-use roadstead_spec::{GroupId, cluster::Record, wire::body::Consistency};
+use roadstead_base::{env::batch_size, response::Response};
+use roadstead_spec::{GroupId, cluster::Record};
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
@@ -21,14 +16,8 @@ use std::time::Duration;
 const OVERHEAD_BYTES: usize = 96;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-async fn call<T: DeserializeOwned>(
-    handle: &ClusterHandle,
-    group: GroupId,
-    operation: Operation,
-) -> Result<T, ErrorBody> {
-    let target = Target { scope: Scope::Relay, as_node: true, ..Target::new(group, TIMEOUT) };
-    let answer = Response::from(handle.router.send(target, operation).await).answer();
-    let answer = answer.map_err(|why| unavailable(format!("cluster catalog: {why}")))?;
+fn answer<T: DeserializeOwned>(group: GroupId, response: Response) -> Result<T, ErrorBody> {
+    let answer = response.answer().map_err(|why| unavailable(format!("cluster catalog: {why}")))?;
     decode(&answer).ok_or_else(|| unavailable(format!("group {group} is not a catalog")))
 }
 
@@ -40,8 +29,8 @@ pub(super) async fn read(
 ) -> Result<(Head, Vec<Record>), ErrorBody> {
     let mut records = Vec::new();
     loop {
-        let (bytes, consistency) = (encode(&known.revision), Consistency::Linearizable);
-        let page: Page = call(handle, group, Operation::Query { bytes, consistency }).await?;
+        let response = handle.node.read(group, encode(&known.revision), TIMEOUT).await;
+        let page: Page = answer(group, response)?;
         if page.head.lineage != known.lineage && known.revision > 0 {
             (known, records) = (Head::default(), Vec::new());
             continue;
@@ -75,8 +64,9 @@ pub(super) async fn write(
             rows.push(row);
         }
         let next = if all.peek().is_none() { lineage } else { head.lineage };
-        let write = Operation::Write(encode(&Write { after: head, lineage: next, rows }));
-        let written: Option<Head> = call(handle, lineage.group, write).await?;
+        let write = encode(&Write { after: head, lineage: next, rows });
+        let response = handle.node.write(lineage.group, write, TIMEOUT).await;
+        let written: Option<Head> = answer(lineage.group, response)?;
         head = written.ok_or_else(|| {
             unavailable("another controller has changed the catalog concurrently; try again")
         })?;
@@ -89,9 +79,11 @@ pub(super) fn fits(handle: &ClusterHandle, record: &Record) -> bool {
     row(record).1.len() + 6 * OVERHEAD_BYTES <= handle.catalog().entry_bytes_max
 }
 
-/// One command that fills an empty catalog. It may be too large for a log entry.
-pub(super) fn first_write(lineage: Lineage, records: impl Iterator<Item = Record>) -> Bytes {
-    encode(&Write { after: Head::default(), lineage, rows: records.map(|it| row(&it)).collect() })
+/// One command that writes this catalog into an empty state machine. It may be too large for a log
+/// entry.
+pub fn first_write(catalog: &Catalog) -> Bytes {
+    let rows = catalog.intent.records().map(|it| row(&it)).collect();
+    encode(&Write { after: Head::default(), lineage: catalog.head.lineage, rows })
 }
 
 fn row(record: &Record) -> (String, String) {

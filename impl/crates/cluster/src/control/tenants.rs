@@ -5,12 +5,12 @@ use super::{
     client::{DISCOVERY, FAILOVER, shortened},
     message::{Call, Reply, TenantCall, TenantVersion, failure, refused_tenant, unavailable},
 };
-use crate::{GroupOptions, router::Retry};
-use roadstead_base::{
-    api_types::{ErrorBody, ErrorCode},
-    env::random,
+use roadstead_api::{
     tenants::TenantResponse,
+    types::{ErrorBody, ErrorCode},
 };
+use roadstead_base::env::random;
+use roadstead_rt::retry::Retry;
 use roadstead_spec::{
     GroupId,
     cluster::{FIRST_TENANT_GROUP, Refusal, Replica, ReplicaState, TenantChange, TenantRequest},
@@ -18,8 +18,8 @@ use roadstead_spec::{
 };
 
 impl ClusterHandle {
-    /// See [`crate::Handle::change_tenant`].
-    pub(crate) async fn change_tenant(
+    /// Creates, changes or deletes a tenant, through the controller.
+    pub async fn change_tenant(
         &self,
         caller: &str,
         request: TenantRequest,
@@ -90,11 +90,13 @@ impl ClusterHandle {
     /// closed, may add a tenant's group.
     pub async fn check_added_group(
         &self,
-        options: &GroupOptions,
+        id: GroupId,
+        service: &str,
+        genesis: &str,
         is_closed: bool,
     ) -> Result<(), ErrorBody> {
-        let (id, bad) = (options.group, |why: String| failure(ErrorCode::BadRequest, why, None));
-        if options.service != TENANT {
+        let bad = |why: String| failure(ErrorCode::BadRequest, why, None);
+        if service != TENANT {
             let is_taken = self
                 .catalog()
                 .read(|it| it.intent.groups().get(&id).is_some_and(|it| it.service == TENANT));
@@ -106,7 +108,7 @@ impl ClusterHandle {
         } else if !is_closed {
             return Err(bad(Refusal::TenantService.to_string()));
         }
-        let policy = roadstead_kv::tenant::parse_genesis(&options.genesis).map_err(bad)?;
+        let policy = roadstead_kv::tenant::parse_genesis(genesis).map_err(bad)?;
         self.refresh_catalog().await;
         let checked = self.catalog().read(|it| it.intent.check_restored_tenant(id, &policy));
         checked.unwrap_or(Ok(())).map_err(|why| refused_tenant(&policy.name, &why.into()))
@@ -115,7 +117,7 @@ impl ClusterHandle {
     /// Whether an operator may delete this node's replica directly. That of a tenant must have been
     /// purged, have failed, or no longer be part of its group.
     pub async fn check_removed_group(&self, id: GroupId) -> Result<(), ErrorBody> {
-        let replica = self.node().group(id).await.as_ref().map(Replica::from);
+        let replica = self.node.group(id).await.as_ref().map(Replica::from);
         let Some(replica) =
             replica.filter(|it| it.service == TENANT && it.state != ReplicaState::Failed)
         else {

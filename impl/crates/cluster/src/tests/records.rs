@@ -1,7 +1,7 @@
 //! Builds the records of a catalog.
 
 use super::id;
-use roadstead_base::catalog::{Catalog, Head};
+use roadstead_api::catalog::{Catalog, Head};
 use roadstead_spec::{
     NodeId,
     cluster::Record,

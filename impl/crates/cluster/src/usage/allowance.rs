@@ -1,9 +1,9 @@
 //! The buckets, accounts and queues that all connections of a tenant share on one node.
 
-use super::{Limit, Throttle, Usage, usage::Counters};
+use super::{Resource, Throttle, Usage, counters::Counters};
 use parking_lot::Mutex;
+use roadstead_api::catalog::Catalog;
 use roadstead_base::{
-    catalog::Catalog,
     env::Instant,
     flow::{Account, AtomicQuota},
 };
@@ -207,7 +207,7 @@ impl Allowance {
     }
 
     /// Counts and logs a rejection.
-    pub fn reject(&self, limit: Limit) {
+    pub fn reject(&self, limit: Resource) {
         if self.counters.lock().reject(limit, Instant::now()) {
             let (tenant, advice) = (&self.name, limit.advice(&self.name));
             let limit = limit.as_str();

@@ -9,10 +9,10 @@ const WINDOW_SECONDS: usize = 5;
 /// Each limit of a tenant is logged at most this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Why a node rejects a tenant's request.
+/// What a node limits for each tenant. It rejects a request if that is used up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Limit {
+pub enum Resource {
     /// Its request rate.
     Rate,
     /// Its number of connections.
@@ -25,8 +25,8 @@ pub enum Limit {
     Logins,
 }
 
-impl Limit {
-    /// All limits.
+impl Resource {
+    /// All resources.
     pub const ALL: [Self; 5] =
         [Self::Rate, Self::Connections, Self::Watches, Self::Memory, Self::Logins];
 
@@ -87,13 +87,13 @@ pub struct Usage {
     /// Requests that had to wait for the rate limit.
     pub delayed: u64,
     /// The limit that rejected a request last, if that was within a minute.
-    pub limited_by: Option<Limit>,
-    pub(super) rejected: [u64; Limit::ALL.len()],
+    pub limited_by: Option<Resource>,
+    pub(super) rejected: [u64; Resource::ALL.len()],
 }
 
 impl Usage {
     /// The requests that a limit has rejected.
-    pub const fn rejected(&self, limit: Limit) -> u64 {
+    pub const fn rejected(&self, limit: Resource) -> u64 {
         self.rejected[limit as usize]
     }
 }
@@ -103,10 +103,10 @@ pub(super) struct Counters {
     pub(super) requests: u64,
     pub(super) delayed: u64,
     pub(super) cost: Meter,
-    pub(super) rejected: [u64; Limit::ALL.len()],
+    pub(super) rejected: [u64; Resource::ALL.len()],
     pub(super) last_used: Instant,
-    last_rejection: Option<(Limit, Instant)>,
-    logged: [Option<Instant>; Limit::ALL.len()],
+    last_rejection: Option<(Resource, Instant)>,
+    logged: [Option<Instant>; Resource::ALL.len()],
 }
 
 impl Counters {
@@ -116,12 +116,12 @@ impl Counters {
         Self { requests, delayed, cost, rejected, last_used: now, last_rejection, logged }
     }
 
-    pub(super) fn limited_by(&self, now: Instant) -> Option<Limit> {
+    pub(super) fn limited_by(&self, now: Instant) -> Option<Resource> {
         self.last_rejection.filter(|(_, at)| now - *at < LOG_INTERVAL).map(|(limit, _)| limit)
     }
 
     /// Counts a rejection, and returns whether to log it.
-    pub(super) fn reject(&mut self, limit: Limit, now: Instant) -> bool {
+    pub(super) fn reject(&mut self, limit: Resource, now: Instant) -> bool {
         self.rejected[limit as usize] += 1;
         self.last_rejection = Some((limit, now));
         self.last_used = now;
@@ -186,8 +186,13 @@ mod tests {
     fn each_limit_is_logged_once_a_minute() {
         let start = Instant::now();
         let mut counters = Counters::new(start);
-        let logged = [(Limit::Rate, 0), (Limit::Rate, 59), (Limit::Memory, 59), (Limit::Rate, 60)]
-            .map(|(limit, second)| counters.reject(limit, start + Duration::from_secs(second)));
+        let logged = [
+            (Resource::Rate, 0),
+            (Resource::Rate, 59),
+            (Resource::Memory, 59),
+            (Resource::Rate, 60),
+        ]
+        .map(|(limit, second)| counters.reject(limit, start + Duration::from_secs(second)));
         assert_eq!(logged, [true, false, true, true]);
     }
 }

@@ -5,12 +5,12 @@
 //! limits are read from the catalog when they are checked, and lookups remove unused entries.
 
 mod allowance;
+mod counters;
 mod throttle;
-mod usage;
 
 pub use allowance::{Allowance, LoginQueue, Memory, Slot};
+pub use counters::{Resource, Usage};
 pub use throttle::Throttle;
-pub use usage::{Limit, Usage};
 
 use crate::catalog::LocalCatalog;
 use parking_lot::Mutex;
@@ -59,7 +59,7 @@ impl Default for Tenants {
 
 impl Tenants {
     /// From now on, a tenant may hold only as many connections as it leaves to others.
-    pub(crate) fn divide(&self, spare: SpareConnections) {
+    pub fn divide(&self, spare: SpareConnections) {
         let _ = self.spare.set(spare);
     }
 
@@ -76,7 +76,7 @@ impl Tenants {
     }
 
     /// A tenant's allowance. If it has none, `memory` opens its accounts.
-    pub(crate) fn allowance_of(
+    pub fn allowance_of(
         &self,
         policy: &Policy,
         catalog: &LocalCatalog,
@@ -110,14 +110,15 @@ mod tests {
 
     #[test]
     fn a_purged_tenant_is_forgotten_with_its_last_connection() {
-        let (handle, quota) = (crate::tests::detached(), AtomicQuota::new(0));
+        let (tenants, catalog, quota) =
+            (Tenants::default(), LocalCatalog::default(), AtomicQuota::new(0));
         let policy = Policy::new("acme".parse().unwrap(), TenantId::new(1));
         let [first, second] = [(); 2]
-            .map(|()| handle.internal().allowance_of(&policy, || Memory::new(&quota, &quota)));
+            .map(|()| tenants.allowance_of(&policy, &catalog, || Memory::new(&quota, &quota)));
         assert!(Arc::ptr_eq(&first, &second));
         drop(first);
-        assert_eq!(handle.internal().tenants().usage().len(), 1);
+        assert_eq!(tenants.usage().len(), 1);
         drop(second);
-        assert!(handle.internal().tenants().usage().is_empty());
+        assert!(tenants.usage().is_empty());
     }
 }

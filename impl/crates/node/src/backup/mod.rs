@@ -20,9 +20,10 @@ pub use save::Saving;
 pub(crate) use schedule::prepare_schedule;
 pub use stream::Chunks;
 
-use crate::{catalog::LocalCatalog, cluster::ClusterHandle, local_node::LocalNode};
+use crate::{local_node::LocalNode, router::Router};
 use parking_lot::Mutex;
 use roadstead_backup::archive::Span;
+use roadstead_cluster::{ClusterHandle, catalog::LocalCatalog};
 use std::sync::Arc;
 use tokio::sync::{Notify, Semaphore};
 
@@ -41,17 +42,18 @@ enum Requester {
 /// Saves groups, writes the archive, and creates groups for a restore.
 #[derive(Clone, Debug)]
 pub struct Backups {
+    pub(crate) router: Router,
     pub(crate) cluster: ClusterHandle,
     pub(crate) shared: Arc<Shared>,
 }
 
 impl Backups {
     const fn node(&self) -> &LocalNode {
-        self.cluster.node()
+        &self.router.node
     }
 
     fn catalog(&self) -> &LocalCatalog {
-        self.cluster.catalog()
+        &self.router.node.catalog
     }
 }
 

@@ -6,7 +6,6 @@ use super::{Backups, Requester, Saving, stream::STALL_MAX};
 use crate::{
     export::Position,
     local_node::LocalNode,
-    router::Retry,
     rpc::{self, Method},
     survey::Surveys,
 };
@@ -21,7 +20,7 @@ use roadstead_base::{
     response::{Rejection, Response},
 };
 use roadstead_kv::journal;
-use roadstead_rt::{time::Instant, worker::Executor};
+use roadstead_rt::{retry::Retry, time::Instant, worker::Executor};
 use roadstead_shard::ReplyTo;
 use roadstead_spec::{GroupId, NodeId, wire::body::Consistency};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};

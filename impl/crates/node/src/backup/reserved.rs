@@ -176,9 +176,7 @@ impl Backups {
         let bytes = Message::Status { id: Hash::default() }.encode();
         let target = Target { as_node: true, ..Target::new(group, STATUS_TIME).without_waiting() };
         let query = Operation::Query { bytes, consistency: Consistency::Stale };
-        Status::decode(
-            &Response::from(self.cluster.router.send(target, query).await).answer().ok()?,
-        )
+        Status::decode(&Response::from(self.router.send(target, query).await).answer().ok()?)
     }
 
     /// Like [`crate::Handle::add_group`], but the replica rejects clients until it has been restored.

@@ -10,12 +10,12 @@ use crate::{
     router::{Scope, Target},
 };
 use bytes::Bytes;
+use roadstead_api::catalog::Catalog;
 use roadstead_backup::{
     CatalogCopy, Location,
     archive::{Archive, Archiver, Cluster, Listed, Opened, Round, Span, check_recipient},
 };
 use roadstead_base::{
-    catalog::Catalog,
     env::{fs, random},
     settings::S3Options,
 };
@@ -300,7 +300,6 @@ impl Cluster for Backups {
             Target { scope: Scope::Relay, as_node: true, ..Target::new(group, DATE_TIMEOUT) };
         // The next view shows whether it has worked.
         let _ = self
-            .cluster
             .router
             .send(target, Operation::Write(NodeRequest::<Bytes>::Time(0).encode()))
             .await;

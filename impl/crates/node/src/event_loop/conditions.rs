@@ -2,7 +2,6 @@
 
 use crate::{
     callers::Callers,
-    catalog::LocalCatalog,
     conditions::{NotApplying, Published},
     events::Kind,
     hooks::Hooks,
@@ -10,6 +9,7 @@ use crate::{
     router::Server,
     status::Surveyed,
 };
+use roadstead_cluster::catalog::LocalCatalog;
 use roadstead_shard::{Condition, Millis, Shard};
 use roadstead_spec::{GroupId, cluster::CATALOG};
 use roadstead_store::Registry;

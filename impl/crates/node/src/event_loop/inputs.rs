@@ -7,8 +7,9 @@ use crate::{
     waiting::Change,
     workers::{Notice, REGISTRY_TICKETS},
 };
+use roadstead_api::catalog::Catalog;
 use roadstead_applier::{Done, Job, Work};
-use roadstead_base::{catalog::Catalog, close::CloseReason};
+use roadstead_base::close::CloseReason;
 use roadstead_net::port::{PortEvent, Via};
 use roadstead_shard::Input;
 use roadstead_spec::{

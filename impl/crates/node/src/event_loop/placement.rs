@@ -21,9 +21,8 @@ impl EventLoop {
                 let replica = self.status_view().replica(action.group);
                 self.group_handler().act(action, record.flatten(), replica, reply);
             }
-            ClusterCommand::Found(options, reply) => self.group_handler().found(options, reply),
-            ClusterCommand::Adopt(options, heard, reply) => {
-                if may_adopt(&heard, &self.status_view().node_report()) {
+            ClusterCommand::Found(options, heard, reply) => {
+                if heard.is_none_or(|it| may_adopt(&it, &self.status_view().node_report())) {
                     self.group_handler().found(options, reply);
                 }
             }

@@ -1,13 +1,12 @@
 //! What a program needs to work beside its group: a watch, a read barrier, and leadership.
 
 use super::Group;
-use crate::{
-    GroupError, MemberState, Role, Watch,
-    command::Command,
-    router::{Retry, neutral_query},
-};
+use crate::{GroupError, MemberState, Role, Watch, command::Command, router::neutral_query};
 use roadstead_base::response::{NoAnswer, Rejection, Response};
-use roadstead_rt::time::{Instant, timeout_at};
+use roadstead_rt::{
+    retry::Retry,
+    time::{Instant, timeout_at},
+};
 use roadstead_spec::{Index, NodeId, Term, wire::body::Consistency};
 
 /// Proof that a quorum confirmed this member as the leader of one term. The member may have lost

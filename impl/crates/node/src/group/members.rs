@@ -1,9 +1,9 @@
 //! A Raft group's members, as a program reads and changes them.
 
 use super::Group;
-use crate::{GroupError, command::Command, founding::WARN_INTERVAL, router::Retry};
-use roadstead_base::api_types::{GroupState, MembersChange};
-use roadstead_rt::time::Instant;
+use crate::{GroupError, command::Command, founding::WARN_INTERVAL};
+use roadstead_api::types::{GroupState, MembersChange};
+use roadstead_rt::{retry::Retry, time::Instant};
 use roadstead_shard::NotChanged;
 use roadstead_spec::{Index, NodeId, raft::Unchanged};
 use std::time::Duration;

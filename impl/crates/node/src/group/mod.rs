@@ -10,7 +10,8 @@ pub use once::Ticket;
 
 use super::{GroupError, Handle, router::Target};
 use bytes::Bytes;
-use roadstead_base::{api_types::GroupStatus, response::Response, sessions::Sessions};
+use roadstead_api::types::GroupStatus;
+use roadstead_base::{response::Response, sessions::Sessions};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, Index, wire::body::Consistency};
 use std::{sync::Arc, time::Duration};

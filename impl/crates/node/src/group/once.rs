@@ -1,12 +1,12 @@
 //! Exactly-once writes of a program in the node's own process.
 
 use super::Group;
-use crate::router::Retry;
 use bytes::Bytes;
 use roadstead_base::{
     response::{NoAnswer, Rejection, Response},
     sessions::Slot,
 };
+use roadstead_rt::retry::Retry;
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Receipt};
 

@@ -4,13 +4,11 @@ use super::Handle;
 use crate::{
     command::Command,
     options::GroupError,
-    router::{Retry, Target, neutral_query},
+    router::{Target, neutral_query},
 };
-use roadstead_base::{
-    api_types::{Approval, Approvals, Role},
-    response::Response,
-    settings::HostPort,
-};
+use roadstead_api::types::{Approval, Approvals, Role};
+use roadstead_base::{response::Response, settings::HostPort};
+use roadstead_rt::retry::Retry;
 use roadstead_shard::{NotApproved, NotChanged};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
@@ -24,7 +22,7 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Handle {
     /// Starts a membership change in a Raft group. It can be called on any member. `on` is the
-    /// [index](roadstead_base::api_types::Configuration::index) of the configuration that the
+    /// [index](roadstead_api::types::Configuration::index) of the configuration that the
     /// caller last saw. Returns once the target membership is committed; the group then completes
     /// the change in the background.
     ///
@@ -170,7 +168,7 @@ impl Handle {
     /// Returns `false` if this node is shutting down or its address table is full.
     pub async fn set_address(&self, node: NodeId, address: Option<HostPort>) -> bool {
         let address = address.map(|address| address.to_string());
-        Box::pin(self.cluster.record_address(node, address.clone())).await;
+        Box::pin(self.internal().cluster().record_address(node, address.clone())).await;
         self.node().ask(|reply| Command::Address { node, address, reply }).await.unwrap_or(false)
     }
 }

@@ -1,10 +1,10 @@
 //! The calls by which programs and handlers use the catalog.
 
 use crate::{Handle, Internal};
-use roadstead_base::{
-    api_types::ErrorBody,
+use roadstead_api::{
     catalog::{Applied, Catalog, Progress},
     tenants::TenantResponse,
+    types::ErrorBody,
 };
 use roadstead_spec::{
     GroupId,
@@ -29,7 +29,7 @@ impl Handle {
         caller: &str,
         request: Request,
     ) -> Result<Applied, ErrorBody> {
-        self.cluster.change_cluster(caller, request).await
+        self.internal().cluster().change_cluster(caller, request).await
     }
 
     /// Returns the controller's remaining work for these groups. Waits up to `timeout` for a
@@ -42,7 +42,7 @@ impl Handle {
         groups: RangeInclusive<GroupId>,
         timeout: Duration,
     ) -> Result<Progress, ErrorBody> {
-        self.cluster.cluster_progress(groups, timeout).await
+        self.internal().cluster().cluster_progress(groups, timeout).await
     }
 
     /// Creates the catalog if there is none, and adds all unrecorded groups to it as pinned groups,
@@ -53,7 +53,7 @@ impl Handle {
     /// Fails if a node is down, or if there is no lost catalog to
     /// rebuild.
     pub async fn adopt_cluster(&self, caller: &str, rebuilds: bool) -> Result<Applied, ErrorBody> {
-        self.cluster.adopt_cluster(caller, rebuilds).await
+        self.internal().cluster().adopt_cluster(caller, rebuilds).await
     }
 
     /// Creates, changes or deletes a tenant, and attributes that to `caller` in the audit log.
@@ -62,14 +62,14 @@ impl Handle {
     ///
     /// # Errors
     /// Fails if the request is rejected, or the catalog has no quorum. After
-    /// [`ErrorCode::OutcomeUnknown`](roadstead_base::api_types::ErrorCode::OutcomeUnknown), the
+    /// [`ErrorCode::OutcomeUnknown`](roadstead_api::types::ErrorCode::OutcomeUnknown), the
     /// change may still take effect.
     pub async fn change_tenant(
         &self,
         caller: &str,
         request: TenantRequest,
     ) -> Result<TenantResponse, ErrorBody> {
-        self.cluster.change_tenant(caller, request).await
+        self.internal().cluster().change_tenant(caller, request).await
     }
 }
 

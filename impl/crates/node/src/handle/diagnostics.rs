@@ -1,7 +1,7 @@
 //! Completes the [`Diagnostics`] of an event loop with what the node's other parts know.
 
 use crate::Internal;
-use roadstead_base::health::Diagnostics;
+use roadstead_api::health::Diagnostics;
 use roadstead_spec::{GroupId, NodeId};
 
 impl Internal<'_> {

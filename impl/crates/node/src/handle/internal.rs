@@ -4,15 +4,17 @@ use super::Handle;
 use crate::{
     Call, Remembered,
     backup::Backups,
-    cluster::ClusterHandle,
     command::{Command, Observation, RelayCommand},
     readers::BUSY,
     router::{Router, Target},
     survey::Surveys,
-    tenants::{Allowance, Memory, Tenants},
 };
 use bytes::Bytes;
 use roadstead_base::{flow::Account, memory::ClientQuotas, outcome::Outcome, response::Rejection};
+use roadstead_cluster::{
+    ClusterHandle,
+    usage::{Allowance, Memory, Tenants},
+};
 use roadstead_shard::Operation;
 use roadstead_spec::{
     GroupId,
@@ -34,7 +36,7 @@ impl<'a> Internal<'a> {
 
     /// Takes requests to a replica.
     pub const fn router(self) -> &'a Router {
-        &self.0.cluster.router
+        &self.0.router
     }
 
     /// Asks nodes how they are.
@@ -43,13 +45,17 @@ impl<'a> Internal<'a> {
     }
 
     /// Changes and reads the catalog.
-    pub const fn cluster(self) -> &'a ClusterHandle {
-        &self.0.cluster
+    pub fn cluster(self) -> ClusterHandle {
+        ClusterHandle::new(Arc::new(self.0.router.clone()), Arc::clone(&self.0.cluster))
     }
 
     /// Saves groups, and writes the archive.
     pub fn backups(self) -> Backups {
-        Backups { cluster: self.0.cluster.clone(), shared: Arc::clone(&self.0.backups) }
+        Backups {
+            router: self.0.router.clone(),
+            cluster: self.cluster(),
+            shared: Arc::clone(&self.0.backups),
+        }
     }
 
     /// What tenants use on this node.
@@ -71,7 +77,7 @@ impl<'a> Internal<'a> {
     #[must_use]
     pub fn charging(self, account: Option<&Account>) -> Handle {
         let mut handle = self.0.clone();
-        handle.cluster.router.node.allowance.account = account.cloned();
+        handle.router.node.allowance.account = account.cloned();
         handle
     }
 

@@ -5,11 +5,9 @@ use super::GroupHandler;
 use crate::{
     clock::millis, command::Added, options::GroupError, peers::use_store, plan, waiting::Change,
 };
+use roadstead_api::types::{Approval, Approvals};
 use roadstead_applier::GroupKey;
-use roadstead_base::{
-    api_types::{Approval, Approvals},
-    env::random,
-};
+use roadstead_base::env::random;
 use roadstead_shard::{Joining, NotApproved, NotPassedOn};
 use roadstead_spec::{
     GroupId, Incarnation,

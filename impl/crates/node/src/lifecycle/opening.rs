@@ -7,7 +7,7 @@ use crate::{
     options::{GroupError, GroupOptions},
     plan,
 };
-use roadstead_base::api_types::GroupState;
+use roadstead_api::types::GroupState;
 use roadstead_spec::{
     GroupId, Index, NodeId,
     opening::{Decision, Facts, Identity, Peer},

@@ -6,7 +6,7 @@ mod copy;
 mod learner;
 
 pub use crate::nuraft_link::NuRaftError;
-pub use roadstead_base::api_types::NuRaftStatus;
+pub use roadstead_api::types::NuRaftStatus;
 
 use crate::{
     NodeOptions, StartError,

@@ -6,11 +6,12 @@
 use super::{Error, RestoreOptions};
 use crate::{
     GroupError, GroupOptions, NodeOptions,
-    cluster::restored::{self, Placed},
+    offline::restored::{self, Placed},
     plan,
 };
+use roadstead_api::catalog::Catalog;
 use roadstead_backup::{Part, Plan};
-use roadstead_base::{catalog::Catalog, settings::ClusterId};
+use roadstead_base::settings::ClusterId;
 use roadstead_config::{HeaderPolicy, Protocol};
 use roadstead_spec::{
     GroupId, NodeId,

@@ -9,6 +9,7 @@ mod force;
 mod layout;
 mod replay;
 mod restore;
+mod restored;
 mod stopped;
 
 pub use check::check;

@@ -11,8 +11,7 @@ use super::{
     replay::{Replay, without_index},
 };
 use crate::{
-    GroupError, NodeOptions,
-    cluster::restored::{self, Placed},
+    GroupError, NodeOptions, cluster::configured_catalog, offline::restored::Placed,
     plan::new_group,
 };
 use bytes::Bytes;
@@ -22,6 +21,7 @@ use roadstead_base::{
     memory::Databases,
     restore::{Message, Order, Progress},
 };
+use roadstead_cluster::catalog::write_copy;
 use roadstead_config::Protocol;
 use roadstead_shard::pbft;
 use roadstead_spec::{
@@ -165,11 +165,11 @@ impl Builder<'_> {
         let Some((placed, catalog)) = &layout.catalog else { return Ok(()) };
         if placed.voters.contains(&self.node.node) {
             let mut replay = self.create(placed)?;
-            self.apply(&mut replay, restored::command(catalog))?;
+            self.apply(&mut replay, roadstead_cluster::first_write(catalog))?;
             self.install(placed, &replay)?;
         }
         // Access control needs it from the first request on.
-        restored::write_copy(self.dir, catalog).map_err(Error::disk)
+        write_copy(self.dir, catalog).map_err(Error::disk)
     }
 
     fn create(&mut self, Placed { options, .. }: &Placed) -> Result<Replay, Error> {
@@ -236,7 +236,7 @@ impl Builder<'_> {
     /// those again, empty, from its configuration.
     fn record_cluster(&mut self, layout: &Layout, catalog_founders: &[NodeId]) {
         let (node, registry) = (self.node, &mut self.store.registry);
-        let catalog = layout.catalog.as_ref().map(|_| restored::configured(catalog_founders));
+        let catalog = layout.catalog.as_ref().map(|_| configured_catalog(catalog_founders));
         for founded in layout.groups().map(|it| &it.options).chain(&catalog) {
             let (group, incarnation) = (founded.group, founded.incarnation(self.cluster));
             if founded.members.contains(&node.node)

@@ -1,26 +1,21 @@
 //! The catalog of a cluster that is restored offline. Every node must compute the same one.
 
-use super::store;
-use crate::{
-    Data, GroupOptions,
-    catalog::{FIRST_ID, LocalCopy},
-};
-use bytes::Bytes;
-use roadstead_base::catalog::{Catalog, Head};
+use crate::GroupOptions;
+use roadstead_api::catalog::Catalog;
+use roadstead_cluster::catalog::FIRST_ID;
 use roadstead_config::Protocol;
 use roadstead_spec::{
     GroupId, Index, NodeId,
     cluster::{CATALOG, GroupState, NodeState, Record},
     raft::Goal,
 };
-use std::{io, path::Path};
 
 /// A group of the restored cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct Placed {
+pub(super) struct Placed {
     /// Its `members` are the founders, which `[[group]]` tables name even after it has moved.
-    pub(crate) options: GroupOptions,
-    pub(crate) voters: Vec<NodeId>,
+    pub(super) options: GroupOptions,
+    pub(super) voters: Vec<NodeId>,
 }
 
 impl From<GroupOptions> for Placed {
@@ -30,13 +25,8 @@ impl From<GroupOptions> for Placed {
     }
 }
 
-/// The group that `[catalog] founders` creates.
-pub(crate) fn configured(founders: &[NodeId]) -> GroupOptions {
-    GroupOptions::raft(FIRST_ID, CATALOG, founders)
-}
-
 /// The group that stores the restored catalog. `cluster` is the id of the cluster that was saved.
-pub(crate) fn group(
+pub(super) fn group(
     saved: &Catalog,
     cluster: Option<u128>,
     members: Option<&[NodeId]>,
@@ -62,7 +52,7 @@ pub(crate) fn group(
 
 /// The saved catalog, with the groups as they are restored and without unfinished moves. It matches
 /// the replicas exactly, so the controller need not pause. With `members`, all other nodes are gone.
-pub(crate) fn rewrite<'a>(
+pub(super) fn rewrite<'a>(
     saved: &Catalog,
     cluster: u128,
     own: &Placed,
@@ -102,18 +92,5 @@ pub(crate) fn rewrite<'a>(
     catalog
 }
 
-/// The command that writes this catalog into an empty state machine.
-pub(crate) fn command(catalog: &Catalog) -> Bytes {
-    store::first_write(catalog.head.lineage, catalog.intent.records())
-}
-
-pub(crate) fn write_copy(dir: &Path, catalog: &Catalog) -> io::Result<()> {
-    let copy = LocalCopy::default();
-    copy.current.send_replace(Some(catalog.clone()));
-    copy.save(dir)
-}
-
-pub(crate) fn read_copy(dir: &Path) -> Option<Catalog> {
-    let copy = LocalCopy::open(&Data::Folder(dir.to_owned()));
-    copy.current.send_replace(None).filter(|it| it.head != Head::default())
-}
+#[cfg(test)]
+mod tests;

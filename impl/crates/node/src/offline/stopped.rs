@@ -4,18 +4,19 @@ use super::{
     Error,
     replay::{Replay, first_incarnation, without_index},
 };
-use crate::{Services, backup::read_reserved, cluster::restored::read_copy};
+use crate::{Services, backup::read_reserved};
+use roadstead_api::catalog::Catalog;
 use roadstead_applier::{StateEpoch, data_end, standing};
 use roadstead_backup::{
     Export,
     file::{Header, Provenance},
 };
 use roadstead_base::{
-    catalog::Catalog,
     engine::{Engine, Space},
     env::clock::unix_time,
     restore::{CLOSED, Origin},
 };
+use roadstead_cluster::catalog::read_copy;
 use roadstead_shard::pbft;
 use roadstead_spec::{EntryId, GroupId, Index, NodeId, raft::HardState};
 use roadstead_store::{OpenedGroup, Protocol, Recovered, offline::ReadOnly, prefix};

@@ -1,7 +1,7 @@
 use super::{layout::Layout, *};
 use crate::{
     GroupOptions,
-    cluster::restored::Placed,
+    offline::restored::Placed,
     tests::{DEADLINE, assert_says, id, member, on_disk, options, pbft, raft, run, start},
 };
 use roadstead_backup::{

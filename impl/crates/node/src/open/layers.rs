@@ -1,12 +1,7 @@
 //! Connects the event loop to the layers above it.
 
-use crate::{
-    Handle, backup,
-    cluster::{self, Controllers},
-    hooks::Hooks,
-    rpc::Method,
-    tenants::Usage,
-};
+use crate::{Handle, backup, hooks::Hooks, rpc::Method};
+use roadstead_cluster::{ClusterHandle, Controllers, usage::Usage};
 use roadstead_shard::ReplyTo;
 use roadstead_spec::{
     GroupId,
@@ -16,23 +11,29 @@ use roadstead_spec::{
 
 pub(super) struct Layers {
     controllers: Controllers,
+    cluster: ClusterHandle,
     handle: Handle,
 }
 
 impl Layers {
     pub(super) fn new(handle: Handle) -> Self {
-        Self { controllers: Controllers::default(), handle }
+        Self { controllers: Controllers::default(), cluster: handle.internal().cluster(), handle }
     }
 }
 
 impl Hooks for Layers {
     fn lead_catalog(&mut self, group: GroupId, leads: bool) {
-        self.controllers.set(&self.handle.cluster, group, leads);
+        self.controllers.set(&self.cluster, group, leads);
     }
 
     fn serve(&self, method: Method, to: ReplyTo, arguments: &[u8]) -> bool {
         match method {
-            Method::Cluster => cluster::serve(&self.handle.cluster, to, arguments),
+            Method::Cluster => {
+                let Some(reply) = self.cluster.respond(arguments) else { return false };
+                let node = self.handle.node().clone();
+                roadstead_rt::spawn(async move { node.respond_to_call(to, reply.await).await });
+                true
+            }
             Method::Backup => backup::serve(self.handle.internal().backups(), to, arguments),
             _ => false,
         }

@@ -5,9 +5,9 @@ use crate::{
     export::{Position, View, narrow, stored_export},
     options::first_incarnation,
 };
+use roadstead_api::types::GroupState;
 use roadstead_backup::{Export, Fault, archive::Span};
 use roadstead_base::{
-    api_types::GroupState,
     engine::Read,
     restore::{self, Origin},
     state_machine::Genesis,

@@ -3,12 +3,12 @@
 
 use super::ReadHandler;
 use crate::options::GroupError;
+use roadstead_api::types::{
+    EntryKind, LOG_ENTRIES_MAX, LOG_PREVIEW_BYTES, LogEntry, LogPage, StateDigest,
+};
 use roadstead_applier as applier;
 use roadstead_applier::Export;
-use roadstead_base::{
-    api_types::{EntryKind, LOG_ENTRIES_MAX, LOG_PREVIEW_BYTES, LogEntry, LogPage, StateDigest},
-    state_machine::{Describes, Predicate},
-};
+use roadstead_base::state_machine::{Describes, Predicate};
 use roadstead_kv as kv;
 use roadstead_services as service;
 use roadstead_shard::Extent;

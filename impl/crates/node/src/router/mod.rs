@@ -10,7 +10,6 @@ mod detour;
 mod directory;
 mod early;
 mod leader;
-mod retry;
 mod search;
 mod server;
 #[cfg(test)]
@@ -18,7 +17,6 @@ mod tests;
 
 pub use changes::ChangeStream;
 
-pub use retry::Retry;
 pub(crate) use server::Server;
 
 use crate::{allowance::Allowance, local_node::LocalNode};
@@ -29,6 +27,7 @@ use roadstead_base::{
     response::{Rejection, Response},
     restore::Message,
 };
+use roadstead_rt::retry::Retry;
 use roadstead_shard::{Condition, Operation, Trouble};
 use roadstead_spec::{
     GroupId,

@@ -31,8 +31,7 @@ fn node(link: Link, script: Vec<Outcome>) -> (Handle, Sent) {
         }
         _ => {}
     });
-    handle.cluster.router.directory.lock().links =
-        Arc::new([(NodeId(2), link), (NodeId(3), link)].into());
+    handle.router.directory.lock().links = Arc::new([(NodeId(2), link), (NodeId(3), link)].into());
     (handle, sent)
 }
 
@@ -109,8 +108,7 @@ fn nothing_is_sent_after_the_deadline_or_to_a_peer_that_cannot_respond() {
 fn a_stream_grants_one_credit_for_each_page_that_is_taken() {
     run(async {
         let (node, sent) = node(Link::Up, Vec::new());
-        node.cluster
-            .router
+        node.router
             .directory
             .lock()
             .hosts

@@ -9,7 +9,8 @@ use crate::{
     survey::{AlarmReport, MemberReport, NodeReport},
 };
 use bytes::Bytes;
-use roadstead_base::{api_types::Alarm, env::batch_size, histogram::quantile};
+use roadstead_api::types::Alarm;
+use roadstead_base::{env::batch_size, histogram::quantile};
 use roadstead_net::{port::LinkState, tls::Expiry};
 use roadstead_spec::{
     GroupId, Index, NodeId,

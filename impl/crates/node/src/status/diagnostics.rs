@@ -2,7 +2,7 @@
 
 use super::StatusView;
 use crate::clock::millis;
-use roadstead_base::health::Diagnostics;
+use roadstead_api::health::Diagnostics;
 use roadstead_net::tls::Protection;
 use roadstead_spec::{NodeId, cluster::CATALOG};
 

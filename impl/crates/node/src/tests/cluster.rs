@@ -2,11 +2,8 @@
 
 use super::*;
 use crate::{GroupError, Role};
-use roadstead_base::{
-    api_types::{Approval, PeerState},
-    outcome::Reason,
-    response::Rejection,
-};
+use roadstead_api::types::{Approval, PeerState};
+use roadstead_base::{outcome::Reason, response::Rejection};
 use roadstead_config::HeaderPolicy;
 use roadstead_shard::{Hop, Operation};
 use roadstead_spec::wire::body::{Purpose, RelayKind};

@@ -119,7 +119,7 @@ fn pending_as_new(node: &EventLoop) -> Vec<i32> {
 
 pub(super) fn is_recovering(node: &EventLoop, group: i32) -> bool {
     node.shard.reports().status(id(group)).unwrap().state
-        == roadstead_base::api_types::GroupState::Recovering
+        == roadstead_api::types::GroupState::Recovering
 }
 
 #[test]

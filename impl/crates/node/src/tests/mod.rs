@@ -1,5 +1,7 @@
 //! Fixtures: nodes that run, event loops that a test steps, and handles with scripted responses.
 
+mod catalog;
+#[path = "../../../cluster/src/tests/clock.rs"]
 mod clock;
 mod cluster;
 mod executor;
@@ -7,6 +9,7 @@ mod groups;
 mod logs;
 mod machines;
 mod peers;
+#[path = "../../../cluster/src/tests/records.rs"]
 mod records;
 mod retries;
 mod single;
@@ -184,8 +187,7 @@ pub(crate) fn responding(
 pub(crate) async fn host_and_peer(service: &str) -> [Handle; 2] {
     let nodes = cluster::cluster(2, raft(1, service, &[1]), HeaderPolicy::Auto).await;
     until(async || {
-        nodes[0].cluster.router.is_connected_to(NodeId(2))
-            && nodes[1].cluster.router.is_connected_to(NodeId(1))
+        nodes[0].router.is_connected_to(NodeId(2)) && nodes[1].router.is_connected_to(NodeId(1))
     })
     .await;
     nodes.try_into().unwrap()

@@ -2,10 +2,8 @@
 
 use super::*;
 use crate::{GroupError, NoReport};
-use roadstead_base::{
-    api_types::{GroupStatus, Role},
-    response::Rejection,
-};
+use roadstead_api::types::{GroupStatus, Role};
+use roadstead_base::response::Rejection;
 use roadstead_shard::{NotChanged, NotPassedOn, Operation, Summary};
 use roadstead_spec::{
     EntryId,
@@ -249,7 +247,7 @@ fn an_approval_returns_once_it_is_stored() {
             approvals.stored = next(&mut stored);
             reply.send(Ok(approvals.clone())).unwrap();
         });
-        let approval = roadstead_base::api_types::Approval::new(0, vec![1, 2, 3, 5], [].into());
+        let approval = roadstead_api::types::Approval::new(0, vec![1, 2, 3, 5], [].into());
         assert!(node.approve_members(id(1), approval).await.unwrap().stored);
     });
 }

@@ -2,12 +2,12 @@
 
 use super::*;
 use crate::{GroupError, NoReport, Restoring, Role, Typed, TypedMachine};
+use roadstead_api::types::EntryKind;
 use roadstead_backup::{
     Fault, Target,
     file::{Contents, Writer},
 };
 use roadstead_base::{
-    api_types::EntryKind,
     response::{NoAnswer, Rejection},
     restore::{Begin, Origin, Progress},
     state_machine::{StateMachineError, StateRead, StateWrite},

@@ -1,8 +1,8 @@
 //! The limits and the usage of tenants on one node.
 
 use super::*;
-use crate::tenants::{Allowance, Memory};
 use roadstead_base::flow::AtomicQuota;
+use roadstead_cluster::usage::{Allowance, Memory};
 use roadstead_spec::tenant::{Policy, TenantState};
 
 fn allowance(node: &Handle, policy: &Policy) -> Arc<Allowance> {

@@ -1,15 +1,13 @@
 //! Records operators' requests about tenants, and the responses of tenants' groups.
 
 use super::Driver;
-use crate::cluster::{
+use crate::control::{
     message::{Reply, TenantCall, TenantVersion, failure, refused_tenant, unavailable},
     policies::{Confirmation, Waiter},
     store,
 };
-use roadstead_base::{
-    api_types::{ErrorBody, ErrorCode},
-    env::clock::unix_time,
-};
+use roadstead_api::types::{ErrorBody, ErrorCode};
+use roadstead_base::env::clock::unix_time;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{

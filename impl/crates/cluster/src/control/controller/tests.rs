@@ -1,11 +1,6 @@
 use super::*;
-use crate::{
-    Handle,
-    catalog_machine::Machine,
-    tests::{
-        Clock, assert_says, detached, group_record, head, id, node_record, options, policy, raft,
-        run, start, tenant_record,
-    },
+use crate::tests::{
+    Clock, Stub, assert_says, group_record, head, id, node_record, policy, run, tenant_record,
 };
 use roadstead_spec::{
     Incarnation,
@@ -14,9 +9,9 @@ use roadstead_spec::{
 
 const PEER: NodeId = NodeId(2);
 
-fn driver(handle: &Handle, head: Head) -> Driver<'_> {
+fn driver(handle: &ClusterHandle, head: Head) -> Driver<'_> {
     Driver {
-        handle: &handle.cluster,
+        handle,
         started: Instant::now(),
         intent: Intent::default(),
         controller: Controller::of_catalog(60_000),
@@ -44,21 +39,16 @@ fn polled(head: Head) -> Event {
     )
 }
 
-/// Group 9 stores a catalog under another service name, so that no other controller starts.
-async fn store_node() -> (Handle, Head) {
-    let mut options = options(&[raft(9, "store", &[1])]);
-    options.services = options.services.with("store", || Box::new(Machine));
-    options.limits.max_entry_bytes = 4_096;
-    let (node, first) = (start(options).await, [node_record(1, "active")]);
-    let head =
-        store::write(&node.cluster, Head::default(), head(1, 0).lineage, &first).await.unwrap();
+async fn store_node() -> (ClusterHandle, Head) {
+    let (node, first) = (Stub::store(4_096).handle(), [node_record(1, "active")]);
+    let head = store::write(&node, Head::default(), head(1, 0).lineage, &first).await.unwrap();
     (node, head)
 }
 
 #[test]
 fn polls_update_what_the_controller_observes() {
     run(async {
-        let (node, _clock) = (detached(), Clock::stop());
+        let (node, _clock) = (Stub::new().handle(), Clock::stop());
         let mut driver = driver(&node, head(2, 5));
         for (theirs, is_replaced) in
             [(Head::default(), false), (head(1, 9), true), (head(2, 4), false)]
@@ -81,7 +71,7 @@ fn polls_update_what_the_controller_observes() {
 #[test]
 fn a_node_is_polled_until_it_is_removed() {
     run(async {
-        let node = detached();
+        let node = Stub::new().handle();
         let mut driver = driver(&node, head(1, 1));
         for (state, expected) in
             [("active", (true, true)), ("draining", (true, false)), ("removed", (false, false))]
@@ -146,7 +136,7 @@ fn a_repeated_request_writes_nothing_but_detects_another_controller() {
         let (head, _) = call(1, TenantChange::Suspend).await.unwrap();
         assert_eq!(head.revision, 4, "the change and its audit entry");
         assert_eq!(call(1, TenantChange::Suspend).await.unwrap().0, head);
-        store::write(&node.cluster, head, head.lineage, &[group_record(3, serde_json::json!({}))])
+        store::write(&node, head, head.lineage, &[group_record(3, serde_json::json!({}))])
             .await
             .unwrap();
         for (tenant, change) in [(1, TenantChange::Suspend), (2, TenantChange::Purge)] {

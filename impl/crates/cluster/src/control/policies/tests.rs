@@ -1,5 +1,5 @@
 use super::*;
-use crate::tests::{detached, id, policy, run, tenant_record};
+use crate::tests::{Stub, id, policy, run, tenant_record};
 use roadstead_spec::{
     NodeId,
     cluster::{GroupState, Record, Replica},
@@ -78,7 +78,7 @@ fn led_groups_take_turns_after_those_with_a_waiting_call() {
         ] {
             failed.iter().for_each(|it| policies.finished(id(*it), true, now));
             let before = policies.in_flight.clone();
-            policies.send(&detached().cluster, (&intent, &observed), now, &mpsc::channel(1).0);
+            policies.send(&Stub::new().handle(), (&intent, &observed), now, &mpsc::channel(1).0);
             let sent = policies.in_flight.difference(&before).map(|it| it.get());
             assert_eq!(Vec::from_iter(sent), expected, "at {now}");
         }

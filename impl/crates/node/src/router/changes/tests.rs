@@ -11,7 +11,7 @@ type Page = Result<(u64, ChangesResponse), KvError>;
 
 /// At revision 5 of a replica that leads.
 fn cursor(node: &Handle) -> (Cursor, watch::Sender<Index>) {
-    node.cluster.router.directory.lock().node = Some(NodeId(1));
+    node.router.directory.lock().node = Some(NodeId(1));
     node.set_condition(1, Some(led_by(Some(1), None)));
     let ((sender, applied), group) = (watch::channel(Index(0)), id(1));
     (
@@ -41,14 +41,10 @@ fn only_the_same_healthy_replica_feeds_a_stream() {
         Some(healthy),
     ] {
         node.set_condition(1, condition);
-        assert_eq!(
-            cursor.is_current(&node.cluster.router),
-            condition == Some(healthy),
-            "{condition:?}"
-        );
+        assert_eq!(cursor.is_current(&node.router), condition == Some(healthy), "{condition:?}");
     }
     drop(applied);
-    assert!(!cursor.is_current(&node.cluster.router));
+    assert!(!cursor.is_current(&node.router));
 }
 
 #[test]
@@ -66,7 +62,7 @@ fn a_cursor_continues_after_each_page_unless_the_replica_is_behind_it() {
             let node = responding(move |_, _| pages.pop().unwrap());
             let (mut cursor, _applied) = cursor(&node);
             assert_eq!(
-                cursor.next(&node.cluster.router).await.map(|_| (cursor.from, cursor.is_behind)),
+                cursor.next(&node.router).await.map(|_| (cursor.from, cursor.is_behind)),
                 expected
             );
         }
@@ -78,8 +74,7 @@ fn a_peer_gets_each_change_once_until_the_replica_is_removed() {
     run(async {
         let [host, peer] = host_and_peer("kv").await;
         assert!(peer.internal().router().stream_changes(id(1), 2, false).is_none());
-        peer.cluster
-            .router
+        peer.router
             .directory
             .lock()
             .hosts

@@ -12,8 +12,8 @@ use roadstead_spec::wire::{ExtendedHeader, Header, MessageType, Version};
 
 /// Makes it node 1, with links to the nodes from 2 on.
 pub(super) fn linked(node: Handle, links: &[Link]) -> Handle {
-    node.cluster.router.directory.lock().node = Some(NodeId(1));
-    node.cluster.router.directory.lock().links =
+    node.router.directory.lock().node = Some(NodeId(1));
+    node.router.directory.lock().links =
         Arc::new((2..).map(NodeId).zip(links.iter().copied()).collect());
     node
 }
@@ -21,7 +21,7 @@ pub(super) fn linked(node: Handle, links: &[Link]) -> Handle {
 #[test]
 fn links_follow_the_connections_and_a_change_ends_indirect_paths() {
     let node = detached();
-    let mut server = Server::new(node.cluster.router.clone());
+    let mut server = Server::new(node.router.clone());
     for (version, is_up, accepted, link) in [
         (Version::Extended, true, true, Link::Up),
         (Version::Extended, true, false, Link::OnlyOutgoing),
@@ -45,18 +45,18 @@ fn links_follow_the_connections_and_a_change_ends_indirect_paths() {
         }];
         for is_repeated in [false, true] {
             let host = |path| Host { peer: NodeId(2), path };
-            node.cluster.router.directory.lock().hosts =
+            node.router.directory.lock().hosts =
                 [(id(1), host(Path::Direct)), (id(2), host(Path::Detour))].into();
             server.links_changed();
             assert!(server.has_stale_links());
             server.set_links(NodeId(1), &peers, |_| is_up, &mut Vec::new());
             assert!(!server.has_stale_links());
-            assert_eq!(node.cluster.router.directory.lock().link(NodeId(2)), link);
+            assert_eq!(node.router.directory.lock().link(NodeId(2)), link);
             assert_eq!(
                 [1, 2].map(|it| node.internal().router().has_detour(id(it))),
                 [false, is_repeated]
             );
-            assert!(node.cluster.router.directory.lock().hosts.contains_key(&id(1)));
+            assert!(node.router.directory.lock().hosts.contains_key(&id(1)));
         }
     }
 }
@@ -72,21 +72,17 @@ fn each_kind_of_link_decides_how_a_peer_is_reached() {
         (Link::OnlyOutgoing, false, true, true),
     ] {
         let node = linked(detached(), &[link, Link::Up]);
-        assert_eq!(node.cluster.router.is_connected_to(NodeId(2)), is_connected);
+        assert_eq!(node.router.is_connected_to(NodeId(2)), is_connected);
         assert_eq!(
-            node.cluster.router.relays_to(NodeId(2)),
+            node.router.relays_to(NodeId(2)),
             is_unreachable.then_some(NodeId(3)).as_slice()
         );
         node.set_condition(1, Some(led_by(Some(2), None)));
         assert_eq!(node.internal().router().is_cut_off(id(1)), is_unreachable);
-        node.cluster.router.directory.lock().started = Some(roadstead_rt::time::Instant::now());
+        node.router.directory.lock().started = Some(roadstead_rt::time::Instant::now());
         for (millis, is_connecting) in [(1_999, is_unreachable), (1, is_half_open)] {
             clock.advance_ms(millis);
-            assert_eq!(
-                node.cluster.router.directory.lock().is_connecting(),
-                is_connecting,
-                "{link:?}"
-            );
+            assert_eq!(node.router.directory.lock().is_connecting(), is_connecting, "{link:?}");
         }
     }
 }

@@ -17,8 +17,7 @@ fn unknown() -> Outcome {
 }
 
 async fn search(node: &Handle) -> (Outcome, bool) {
-    node.cluster
-        .router
+    node.router
         .search(RelayKind::Proxy, id(1), &query(Consistency::Stale), &Retry::within(DEADLINE))
         .await
 }
@@ -88,7 +87,7 @@ fn the_scope_decides_whether_a_peer_serves_a_stale_read() {
             let node = linked(responding(respond), &[Link::Up]);
             node.set_condition(1, condition);
             let host = Host { peer: NodeId(2), path: Path::Detour };
-            node.cluster.router.directory.lock().hosts.extend(condition.map(|_| (id(1), host)));
+            node.router.directory.lock().hosts.extend(condition.map(|_| (id(1), host)));
             let target =
                 Target { scope, as_node, ..Target::new(id(1), DEADLINE).without_waiting() };
             let outcome = node.internal().send(target, query(Consistency::Stale)).await;
@@ -140,21 +139,17 @@ fn a_probe_finds_a_member_that_reaches_the_leader() {
         let node = linked(node, &[Link::Down, Link::Up, Link::Up]);
         node.set_condition(1, Some(led_by(Some(2), None)));
         let (target, write) = (Target::new(id(1), DEADLINE), Operation::Write("".into()));
-        let detour = async |timeout| {
-            node.cluster.router.detour(&target, &write, &Retry::within(timeout)).await
-        };
+        let detour =
+            async |timeout| node.router.detour(&target, &write, &Retry::within(timeout)).await;
         let (clock, begun) = (Clock::stop(), roadstead_rt::time::Instant::now());
         for (millis, due) in [(0, 250), (249, 250), (1, 500)] {
             clock.advance_ms(millis);
             assert_eq!(detour(DEADLINE).await, None);
-            assert_eq!(
-                (node.cluster.router.directory.lock().next_probe[&id(1)] - begun).as_millis(),
-                due
-            );
+            assert_eq!((node.router.directory.lock().next_probe[&id(1)] - begun).as_millis(), due);
         }
         drop(clock);
         until(async || node.internal().router().has_detour(id(1))).await;
-        assert_eq!(node.cluster.router.directory.lock().hosts[&id(1)].peer, NodeId(4));
+        assert_eq!(node.router.directory.lock().hosts[&id(1)].peer, NodeId(4));
         assert_eq!([detour(DEADLINE).await, detour(Duration::ZERO).await], [Some(done()), None]);
     });
 }
@@ -205,8 +200,7 @@ fn searches_avoid_a_peer_on_which_a_caller_has_given_up() {
         for (is_report, millis, first) in [(false, 49, 2), (false, 50, 3), (true, 50, 3)] {
             let mut unanswered = Vec::new();
             let node = linked(scripted(move |it| unanswered.push(it)), &[Link::Up; 2]);
-            node.cluster
-                .router
+            node.router
                 .directory
                 .lock()
                 .hosts
@@ -221,10 +215,7 @@ fn searches_avoid_a_peer_on_which_a_caller_has_given_up() {
             assert!((&mut call).now_or_never().is_none());
             clock.advance_ms(millis);
             drop(call);
-            assert_eq!(
-                node.cluster.router.directory.lock().candidates(id(1))[0].peer,
-                NodeId(first)
-            );
+            assert_eq!(node.router.directory.lock().candidates(id(1))[0].peer, NodeId(first));
         }
     });
 }
