@@ -1,31 +1,25 @@
 //! `[admin]`: the token that grants operator access.
 
-use roadstead_base::{
-    input,
-    settings::{ConfigError, Problem, Token, section::Section},
+use crate::{
+    schema::Admin,
+    values::{not_allowed, path, secret, unusable},
 };
+use roadstead_base::settings::{Invalid, Token};
+use std::path::Path;
 
 /// Errors do not show the value: a secret that is one character short is still half a secret.
-pub(super) fn read_token(admin: &Section<'_>) -> Result<Option<Token>, ConfigError> {
-    let file = admin.path("token_file", "the path of a file with the token")?;
-    let (key, text) = match (admin.string("token", Token::ALLOWED)?, file) {
-        (None, None) => return Ok(None),
-        (Some(text), None) => ("token", text.to_owned()),
-        (None, Some(file)) => {
-            let text = input::read_text(&file).map_err(|error| {
-                let why = format!("{} cannot be read: {error}", file.display());
-                admin.refuse("token_file", Problem::Key { why })
-            });
-            ("token_file", text?)
-        }
+pub(super) fn read_token(admin: &Admin, folder: &Path) -> Result<Option<Token>, Invalid> {
+    const FILE: &str = "admin.token_file";
+    let (key, text) = match (&admin.token, path(FILE, &admin.token_file, folder)?) {
+        (text, None) => ("admin.token", text.clone()),
+        (None, Some(_)) => (FILE, secret(FILE, &admin.token_file, folder)?),
         (Some(_), Some(_)) => {
-            let why = "`token` and `token_file` are both set; remove one of them".to_owned();
-            return Err(admin.refuse("token_file", Problem::Key { why }));
+            return Err(unusable(
+                FILE,
+                "`token` and `token_file` are both set; remove one of them",
+            ));
         }
     };
-    let allowed = || Problem::OutOfRange {
-        value: "this token".to_owned(),
-        allowed: Token::ALLOWED.to_owned(),
-    };
-    Token::parse(text.trim()).map(Some).ok_or_else(|| admin.refuse(key, allowed()))
+    let refusal = || not_allowed(key, "this token", Token::ALLOWED);
+    text.map(|it| Token::parse(it.trim()).ok_or_else(refusal)).transpose()
 }

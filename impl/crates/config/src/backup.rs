@@ -1,17 +1,19 @@
 //! `[backup]`: how a node reaches the archive, and the settings that it gives a catalog without any.
 
-use crate::schema::keys_of;
-use roadstead_base::settings::{ConfigError, Problem, S3Credentials, S3Options, section::Section};
+use crate::{
+    schema::{Backup, INTERVAL_SECONDS_MAX, LAG_SECONDS_MAX},
+    values::{not_allowed, path, required, unusable},
+};
+use roadstead_base::settings::{Invalid, S3Credentials, S3Options};
 use roadstead_spec::cluster::BackupSettings;
-use std::{num::NonZeroUsize, path::PathBuf, time::Duration};
+use std::{
+    num::NonZeroUsize,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 const INTERVAL_SECONDS: u64 = 3600;
-/// A year.
-const INTERVAL_SECONDS_MAX: u64 = 366 * 24 * 3600;
-const LAG_SECONDS_MAX: u64 = 1800;
 const KEEP: u64 = 24;
-const KEEP_MAX: u64 = 10_000;
-const S3_TIMEOUT_SECONDS_MAX: u64 = 3600;
 
 /// Where and how often a node backs up all its groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,70 +57,62 @@ impl BackupSchedule {
     }
 }
 
-/// `None` without the table.
-pub(super) fn read(top: &Section<'_>) -> Result<Option<BackupSchedule>, ConfigError> {
-    let backup = top.table("backup", &keys_of("backup"))?;
-    if !backup.is_there() {
-        return Ok(None);
-    }
-    let folder = read_folder(&backup)?;
-    let folder = backup.required("folder", "\"/var/backups/roadstead\"", folder)?;
-    let seconds = backup.integer("interval_seconds", 1, INTERVAL_SECONDS_MAX)?;
-    let keep = backup.integer("keep", 1, KEEP_MAX)?.unwrap_or(KEEP);
-    let keep = NonZeroUsize::new(keep as usize).unwrap_or(NonZeroUsize::MIN);
-    let interval = Duration::from_secs(seconds.unwrap_or(INTERVAL_SECONDS));
-    let lag = backup.integer("lag_seconds", 1, LAG_SECONDS_MAX)?.map(Duration::from_secs);
-    let recipients = backup.strings("recipients", "a list of age public keys")?;
-    let recipients = recipients.into_iter().map(|it| it.trim().to_owned()).collect();
-    Ok(Some(BackupSchedule { folder, interval, keep, lag, recipients, s3: read_s3(&backup)? }))
+pub(super) fn read(backup: &Backup, folder: &Path) -> Result<BackupSchedule, Invalid> {
+    let keep = backup.keep.0.unwrap_or(KEEP) as usize;
+    Ok(BackupSchedule {
+        folder: required(
+            "backup.folder",
+            "\"/var/backups/roadstead\"",
+            read_folder(backup, folder)?,
+        )?,
+        interval: Duration::from_secs(backup.interval_seconds.0.unwrap_or(INTERVAL_SECONDS)),
+        keep: NonZeroUsize::new(keep).unwrap_or(NonZeroUsize::MIN),
+        lag: backup.lag_seconds.0.map(Duration::from_secs),
+        recipients: backup.recipients.iter().map(|it| it.trim().to_owned()).collect(),
+        s3: read_s3(backup, folder)?,
+    })
 }
 
-fn read_folder(backup: &Section<'_>) -> Result<Option<PathBuf>, ConfigError> {
-    const ALLOWED: &str = "the path of a directory, or s3://BUCKET/PREFIX";
-    let text = backup.string("folder", ALLOWED)?.unwrap_or_default().trim();
+fn read_folder(backup: &Backup, folder: &Path) -> Result<Option<PathBuf>, Invalid> {
+    let text = backup.folder.as_deref().unwrap_or_default().trim();
     match text.split_once("://") {
         Some((scheme, _)) if scheme.eq_ignore_ascii_case("s3") && !text.contains('@') => {
             Ok(Some(text.into()))
         }
-        None if !text.starts_with("s3:") => backup.path("folder", ALLOWED),
+        None if !text.starts_with("s3:") => path("backup.folder", &backup.folder, folder),
         // Taken as a relative path, it would silently keep the backups on this machine.
-        _ => Err(refuse_url(backup, "folder", ALLOWED)),
+        _ => Err(refuse_url("backup.folder", "the path of a directory, or s3://BUCKET/PREFIX")),
     }
 }
 
-fn read_s3(backup: &Section<'_>) -> Result<S3Options, ConfigError> {
-    const ENDPOINT: &str = "https://HOST[:PORT] or http://HOST[:PORT]";
-    let text = |key, allowed| {
-        let text = backup.string(key, allowed)?.map(str::trim);
-        Ok::<_, ConfigError>(text.filter(|it| !it.is_empty()).map(str::to_owned))
-    };
+fn read_s3(backup: &Backup, folder: &Path) -> Result<S3Options, Invalid> {
+    let text =
+        |it: &Option<String>| Some(it.as_ref()?.trim().to_owned()).filter(|it| !it.is_empty());
     let mut s3 = S3Options::default();
-    s3.endpoint = text("s3_endpoint", ENDPOINT)?;
+    s3.endpoint = text(&backup.s3_endpoint);
     if s3.endpoint.as_ref().is_some_and(|it| it.contains('@') || !it.contains("://")) {
-        return Err(refuse_url(backup, "s3_endpoint", ENDPOINT));
+        return Err(refuse_url("backup.s3_endpoint", "https://HOST[:PORT] or http://HOST[:PORT]"));
     }
-    s3.region = text("s3_region", "a region such as \"eu-west-1\"")?;
-    s3.addressing = text("s3_addressing", "\"path\" or \"virtual\"")?;
-    s3.encryption = text("s3_encryption", "\"AES256\", \"aws:kms\" or \"aws:kms:dsse\"")?;
-    s3.kms_key_id = text("s3_kms_key_id", "the id or ARN of a KMS key")?;
-    s3.ca = backup.path("s3_ca", "the path of a PEM file")?;
-    s3.temp_dir = backup.path("s3_temp_dir", "the path of a directory")?;
-    let seconds = backup.integer("s3_timeout_seconds", 1, S3_TIMEOUT_SECONDS_MAX)?;
-    s3.timeout = seconds.map(Duration::from_secs);
-    let file = backup.path("s3_credentials_file", "the path of an AWS credentials file")?;
-    s3.credentials = match (text("s3_credentials", "\"role\"")?.as_deref(), file) {
+    s3.region = text(&backup.s3_region);
+    s3.addressing = text(&backup.s3_addressing);
+    s3.encryption = text(&backup.s3_encryption);
+    s3.kms_key_id = text(&backup.s3_kms_key_id);
+    s3.ca = path("backup.s3_ca", &backup.s3_ca, folder)?;
+    s3.temp_dir = path("backup.s3_temp_dir", &backup.s3_temp_dir, folder)?;
+    s3.timeout = backup.s3_timeout_seconds.0.map(Duration::from_secs);
+    let file = path("backup.s3_credentials_file", &backup.s3_credentials_file, folder)?;
+    s3.credentials = match (text(&backup.s3_credentials).as_deref(), file) {
         (None, file) => file.map(S3Credentials::File),
         (Some("role"), None) => Some(S3Credentials::Role),
         (Some(_), _) => {
-            let why = "set either `s3_credentials = \"role\"` or `s3_credentials_file`".to_owned();
-            return Err(backup.refuse("s3_credentials", Problem::Key { why }));
+            let why = "set either `s3_credentials = \"role\"` or `s3_credentials_file`";
+            return Err(unusable("backup.s3_credentials", why));
         }
     };
     Ok(s3)
 }
 
 /// The error does not quote the URL, which may contain a password.
-fn refuse_url(backup: &Section<'_>, key: &str, allowed: &str) -> ConfigError {
-    let (value, allowed) = ("this URL".to_owned(), format!("{allowed}, without credentials"));
-    backup.refuse(key, Problem::OutOfRange { value, allowed })
+fn refuse_url(key: &str, allowed: &str) -> Invalid {
+    not_allowed(key, "this URL", format!("{allowed}, without credentials"))
 }

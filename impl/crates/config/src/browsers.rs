@@ -1,11 +1,8 @@
 //! `[listen] allowed_origins` and `allowed_hosts`: the browser origins that a node accepts requests
 //! from, and the host names that it answers to.
 
-use crate::schema::keys_of;
-use roadstead_base::settings::{
-    error::{ConfigError, Problem},
-    section::Section,
-};
+use crate::{schema::Listen, values::not_allowed};
+use roadstead_base::settings::Invalid;
 use std::str::FromStr;
 
 /// A web origin for CORS: `https://app.example`, `http://localhost:3000`. `*` matches any origin.
@@ -85,21 +82,18 @@ pub struct Browsers {
     pub hosts: Vec<HostName>,
 }
 
-pub(super) fn read(top: &Section<'_>) -> Result<Browsers, ConfigError> {
-    let listen = top.table("listen", &keys_of("listen"))?;
+pub(super) fn read(listen: &Listen) -> Result<Browsers, Invalid> {
     Ok(Browsers {
-        origins: list(&listen, "allowed_origins", ORIGINS)?,
-        hosts: list(&listen, "allowed_hosts", HOSTS)?,
+        origins: list("listen.allowed_origins", &listen.allowed_origins)?,
+        hosts: list("listen.allowed_hosts", &listen.allowed_hosts)?,
     })
 }
 
-fn list<T: FromStr>(listen: &Section<'_>, key: &str, of: &str) -> Result<Vec<T>, ConfigError> {
-    let allowed = format!("a list of {of}");
-    let parse = |text: &str| {
-        text.trim().trim_end_matches('/').parse().map_err(|_| {
-            let (value, allowed) = (format!("{text:?}"), allowed.clone());
-            listen.refuse(key, Problem::OutOfRange { value, allowed })
-        })
+fn list<T: FromStr<Err = BadName>>(key: &str, texts: &[String]) -> Result<Vec<T>, Invalid> {
+    let parse = |text: &String| {
+        let refusal =
+            |BadName(of)| not_allowed(key, format!("{text:?}"), format!("a list of {of}"));
+        text.trim().trim_end_matches('/').parse().map_err(refusal)
     };
-    listen.strings(key, &allowed)?.into_iter().map(parse).collect()
+    texts.iter().map(parse).collect()
 }

@@ -2,12 +2,13 @@
 
 use crate::{
     group::GroupConfig,
-    network::HeaderPolicy,
-    schema::{NODE_MAX, keys_of, node_id},
+    header::HeaderPolicy,
+    schema::File,
+    values::{conflict, node_id, word},
 };
 use roadstead_base::{
     input,
-    settings::{ConfigError, HostPort, Problem, section::Section},
+    settings::{HostPort, Invalid},
 };
 use roadstead_spec::{GroupId, NodeId};
 use std::{collections::BTreeMap, time::Duration};
@@ -61,27 +62,21 @@ impl CatalogOptions {
     }
 
     pub(super) fn read(
-        top: &Section<'_>,
+        file: &File,
         node: NodeId,
         peers: &BTreeMap<NodeId, HostPort>,
-        header: HeaderPolicy,
         groups: &[GroupConfig],
-    ) -> Result<Self, ConfigError> {
-        let (table, mut options) = (top.table("catalog", &keys_of("catalog"))?, Self::default());
+    ) -> Result<Self, Invalid> {
+        let (table, mut options) = (&file.catalog, Self::default());
         let allowed = "a duration from one second to ten years, such as \"10m\"";
-        let replace_after = table.parsed("replace_after", allowed, |text| {
+        let replace_after = word("catalog.replace_after", &table.replace_after, allowed, |text| {
             input::duration(text, Duration::from_secs(1))
                 .filter(|it| (1..=REPLACE_AFTER_SECONDS_MAX).contains(&it.as_secs()))
         })?;
         options.replace_after = replace_after.unwrap_or(options.replace_after);
+        options.operators.clone_from(&table.operators);
 
-        if table.has("operators") {
-            let names =
-                table.strings("operators", "a list of common names, such as [\"client\"]")?;
-            options.operators = Some(names.into_iter().map(str::to_owned).collect());
-        }
-
-        let mut ids = table.integers("founders", 1, NODE_MAX)?.unwrap_or_default();
+        let mut ids = Vec::from_iter(table.founders.iter().filter_map(|it| it.0));
         ids.sort_unstable();
         options.founders = ids.iter().copied().map(node_id).collect();
         let is_unknown = |it: &&NodeId| **it != node && !peers.contains_key(it);
@@ -93,7 +88,7 @@ impl CatalogOptions {
             options.founders.iter().find(is_unknown).filter(|_| options.founders.contains(&node))
         {
             format!("node {id} has no address; add a [[peer]] with id = {id}")
-        } else if header == HeaderPolicy::Legacy {
+        } else if file.header == HeaderPolicy::Legacy {
             "the legacy header does not support the cluster catalog; remove `founders` or `header`"
                 .to_owned()
         } else if groups.iter().any(|it| it.id.get() == GROUP) {
@@ -104,6 +99,6 @@ impl CatalogOptions {
         } else {
             return Ok(options);
         };
-        Err(table.refuse("founders", Problem::Conflict { value: format!("{ids:?}"), rule }))
+        Err(conflict("catalog.founders", format!("{ids:?}"), rule))
     }
 }

@@ -1,13 +1,11 @@
 //! Keys that variables set: `ROADSTEAD_CONFIG_LISTEN_ADDR` is `addr` under `[listen]`. So one file
 //! serves all nodes. The variables of the commands, such as `ROADSTEAD_KEY`, mean other things.
 
-use crate::schema::{KEYS, keys_of};
+use crate::schema::{KEYS, LISTS, keys_of};
 use roadstead_base::settings::{ConfigError, Invalid, Problem};
 use toml::de::{DeTable, DeValue};
 
 const PREFIX: &str = "ROADSTEAD_CONFIG_";
-/// A variable sets all tables of such a name, as a list in TOML.
-const LISTS: [&str; 3] = ["peer", "group", "route"];
 
 /// The variables as a TOML text. Its keys begin behind the end of the file, so a position says
 /// where a value came from.
@@ -31,7 +29,7 @@ impl Overrides {
             };
             let key = keys().find(|key| key.replace('.', "_").eq_ignore_ascii_case(rest));
             let key = key.ok_or_else(|| unknown(&name, rest))?;
-            all.push(name, &key, value);
+            all.push(&name, &key, value);
         }
         Ok(all)
     }
@@ -41,16 +39,19 @@ impl Overrides {
         Self { text: " ".repeat(position) + "\n", variables: Vec::new() }
     }
 
-    pub(super) fn push(&mut self, name: String, key: &str, value: &str) {
+    /// `name` is that of a variable or a flag.
+    pub(super) fn push(&mut self, name: &str, key: &str, value: &str) {
         // `[::1]:7400` begins as a list does, too.
         let is_list = value.starts_with('[') && (value.ends_with(']') || LISTS.contains(&key));
         let value = if is_list { value.to_owned() } else { toml::Value::from(value).to_string() };
+        let name = if name.starts_with("--") { name.to_owned() } else { format!("${name}") };
         self.variables.push((self.text.len(), name));
         self.text += &format!("{key} = {value}\n");
     }
 }
 
-/// All keys that have a variable, with a dot behind their table.
+/// All keys that have a variable, with a dot behind their table. One variable sets all tables of
+/// a list.
 fn keys() -> impl Iterator<Item = String> {
     keys_of("").into_iter().flat_map(|top| {
         if LISTS.contains(&top) || KEYS.iter().all(|(table, _)| *table != top) {

@@ -1,13 +1,13 @@
 //! Settings of the etcd API: which group serves its clients, who know keys but no groups.
 
-use crate::{jwt, schema::keys_of};
-use roadstead_base::settings::{
-    error::{ConfigError, Problem},
-    section::Section,
-};
+use crate::{jwt, schema::File};
+use roadstead_base::settings::{Invalid, Problem};
 use roadstead_kv::jwt::Jwt;
 use roadstead_spec::GroupId;
-use std::{path::PathBuf, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 /// Settings for the etcd API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,18 +51,18 @@ impl EtcdConfig {
         self.progress.unwrap_or(Duration::from_secs(600))
     }
 
-    pub(super) fn read(top: &Section<'_>) -> Result<Self, ConfigError> {
+    pub(super) fn read(file: &File, folder: &Path) -> Result<Self, Invalid> {
         // Ignoring them would make their keys look deleted.
-        if !top.tables("route", &keys_of("route"))?.is_empty() {
-            return Err(top.refuse("route", Problem::Removed { steps: ROUTE_STEPS }));
+        if !file.route.is_empty() {
+            return Err(Invalid::new("route", Problem::Removed { steps: ROUTE_STEPS }));
         }
-        let etcd = top.table("etcd", &keys_of("etcd"))?;
-        let default_group = etcd.integer("default_group", 0, GROUP_MAX)?.and_then(group_id);
-        let history = etcd.integer("history_minutes", 1, HISTORY_MINUTES_MAX)?;
-        let history = history.map(|minutes| Duration::from_secs(60 * minutes));
-        let progress = etcd.integer("progress_seconds", 1, 3600)?.map(Duration::from_secs);
-        let jwt = jwt::read(top)?;
-        Ok(Self { default_group, history, progress, jwt, ..Self::default() })
+        Ok(Self {
+            default_group: file.etcd.default_group.0.and_then(|it| GroupId::new(it as i32)),
+            history: file.etcd.history_minutes.0.map(|minutes| Duration::from_secs(60 * minutes)),
+            progress: file.etcd.progress_seconds.0.map(Duration::from_secs),
+            jwt: file.jwt.as_ref().map(|it| jwt::read(it, folder)).transpose()?,
+            ..Self::default()
+        })
     }
 }
 
@@ -70,12 +70,3 @@ const ROUTE_STEPS: &str = "tenants replace routes, and nothing was changed. Stop
     [[route]] from their files (set `route = []` on a node that has joined), and start them. Then run \
     `roadstead tenant create NAME --from-group ID --out DIR` for each routed group, and point the \
     clients of its keys at that tenant; see docs/operate/upgrade.md";
-
-const GROUP_MAX: u64 = i32::MAX as u64;
-/// A year.
-const HISTORY_MINUTES_MAX: u64 = 366 * 24 * 60;
-
-/// The file's readers have checked `0..=GROUP_MAX`.
-fn group_id(number: u64) -> Option<GroupId> {
-    i32::try_from(number).ok().and_then(GroupId::new)
-}

@@ -1,13 +1,11 @@
 //! A group's genesis: a file of which every member has a copy. The configuration names its hash, so
 //! a copy that differs is refused before the port opens.
 
-use roadstead_base::{
-    input,
-    settings::{
-        error::{ConfigError, Problem},
-        section::Section,
-    },
+use crate::{
+    schema::Group,
+    values::{conflict, path, required},
 };
+use roadstead_base::{input, settings::Invalid};
 use sha2::{Digest, Sha256};
 use std::{
     fs::File,
@@ -35,16 +33,14 @@ pub fn read_genesis(file: &Path) -> io::Result<String> {
 }
 
 /// The text that a `[[group]]` names; empty if it names none.
-pub(super) fn of_group(group: &Section<'_>) -> Result<String, ConfigError> {
-    let file = group.path("genesis", "the path of a file")?;
-    let expected = group.string("genesis_sha256", "64 hexadecimal digits")?;
+pub(super) fn of_group(group: &Group, folder: &Path) -> Result<String, Invalid> {
+    let (file, expected) =
+        (path("genesis", &group.genesis, folder)?, group.genesis_sha256.as_ref());
     if file.is_none() && expected.is_none() {
         return Ok(String::new());
     }
-    let file = group.required("genesis", "\"genesis.toml\"", file)?;
-    let refuse = |rule| {
-        group.refuse("genesis", Problem::Conflict { value: file.display().to_string(), rule })
-    };
+    let file = required("genesis", "\"genesis.toml\"", file)?;
+    let refuse = |rule: String| conflict("genesis", file.display(), rule);
     let text = read_genesis(&file)
         .map_err(|error| refuse(format!("the genesis file cannot be read: {error}")))?;
     if text.len() > GENESIS_BYTES_MAX {
@@ -53,8 +49,7 @@ pub(super) fn of_group(group: &Section<'_>) -> Result<String, ConfigError> {
         )));
     }
     let found = genesis_sha256(&text);
-    let expected =
-        group.required("genesis_sha256", format!("\"{found}\" on all members"), expected)?;
+    let expected = required("genesis_sha256", format!("\"{found}\" on all members"), expected)?;
     if !found.eq_ignore_ascii_case(expected.trim()) {
         return Err(refuse(format!(
             "the genesis file's SHA-256 is {found}, but genesis_sha256 is {expected}; copy the \

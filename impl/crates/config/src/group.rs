@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, fmt};
 
 use roadstead_spec::{GroupId, NodeId};
 
-use roadstead_base::settings::error::{Invalid, Problem};
+use roadstead_base::settings::{Invalid, Problem};
 use roadstead_services as service;
 
 /// The maximum number of initial members of a group. The consensus core supports up to seven

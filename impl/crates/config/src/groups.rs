@@ -4,55 +4,60 @@ use crate::{
     genesis,
     group::{GroupConfig, GroupDraft, Protocol},
     keys,
-    schema::{NODE_MAX, keys_of, node_id},
+    schema::{File, Group},
+    values::{conflict, required, within, word},
 };
 use roadstead_base::{
     keys::Keyring,
-    settings::{ConfigError, HostPort, Invalid, Problem, section::Section},
+    settings::{HostPort, Invalid, Problem},
 };
-use roadstead_spec::NodeId;
-use std::collections::BTreeMap;
+use roadstead_services as services;
+use roadstead_spec::{
+    NodeId,
+    priority::{DEFAULT, Priorities},
+};
+use std::{collections::BTreeMap, path::Path};
 
 pub(super) fn read_groups(
-    top: &Section<'_>,
+    file: &File,
+    folder: &Path,
     node: NodeId,
     peers: &BTreeMap<NodeId, HostPort>,
     keys: Option<&Keyring>,
-) -> Result<Vec<GroupConfig>, ConfigError> {
-    let mut groups: BTreeMap<_, GroupConfig> = BTreeMap::new();
-    for mut section in top.tables("group", &keys_of("group"))? {
-        let id = section.integer("id", 0, NODE_MAX)?;
-        let id = section.required("id", 1, id)?;
-        section.relabel(format!("group {id}: "));
-        let members = section.integers("members", 1, NODE_MAX)?;
-        let members = section.required("members", format!("[{node}, 2, 3]"), members)?;
-        let members: Vec<u32> = members.into_iter().map(|member| node_id(member).0).collect();
-        let genesis = genesis::of_group(&section)?;
+) -> Result<(Vec<GroupConfig>, Priorities), Invalid> {
+    let mut groups = BTreeMap::new();
+    let priority = file.priority.0.map_or(DEFAULT, |it| it as u8);
+    let mut priorities = Priorities { node: priority, ..Priorities::default() };
+    let mut add = |table: &Group| {
+        let id = required("id", 1, table.id.0)?;
+        let members = required("members", format!("[{node}, 2, 3]"), table.members.as_ref())?;
         let draft = GroupDraft {
-            id: i64::try_from(id).unwrap_or(i64::MAX),
-            generation: section.integer("generation", 1, i64::MAX as u64)?,
-            service: section.parsed(
-                "service",
-                &roadstead_services::allowed(),
-                roadstead_services::known,
-            )?,
-            protocol: section.string("consensus_protocol", Protocol::ALLOWED)?.map(str::trim),
-            members: &members,
-            genesis: &genesis,
+            id: id as i64,
+            generation: table.generation.0,
+            service: word("service", &table.service, &services::allowed(), services::known)?,
+            protocol: table.consensus_protocol.as_deref().map(str::trim),
+            members: &Vec::from_iter(members.iter().filter_map(|it| Some(it.0? as u32))),
+            genesis: &genesis::of_group(table, folder)?,
         };
-        let group = draft.check().and_then(|group| {
-            group.check_on(node, |member| peers.contains_key(&member)).map(|()| group)
-        });
-        let group = group.map_err(|Invalid { key, problem }| section.refuse(&key, problem))?;
+        let group = draft.check()?;
+        group.check_on(node, |member| peers.contains_key(&member))?;
         if let Some(because) = keys::missing(&group, keys) {
             let asked = Protocol::asked(draft.protocol);
-            let problem = Problem::Protocol { asked, because };
-            return Err(section.refuse("consensus_protocol", problem));
+            return Err(Invalid::new("consensus_protocol", Problem::Protocol { asked, because }));
         }
-        let value = format!("group {id}");
+        if let Some(priority) = table.priority.0 {
+            if group.protocol == Protocol::Pbft {
+                return Err(conflict("priority", priority, "only raft groups have priorities"));
+            }
+            priorities.set(Some(group.id), priority as u8);
+        }
         if groups.insert(group.id, group).is_some() {
-            return Err(section.refuse("id", Problem::Duplicate { value }));
+            return Err(Invalid::new("id", Problem::Duplicate { value: format!("group {id}") }));
         }
+        Ok(())
+    };
+    for (place, table) in file.group.iter().enumerate() {
+        add(table).map_err(within("group", place))?;
     }
-    Ok(groups.into_values().collect())
+    Ok((groups.into_values().collect(), priorities))
 }

@@ -4,11 +4,12 @@ use crate::{
     catalog::CatalogOptions,
     etcd::EtcdConfig,
     network::read_peers,
-    schema::{NODE_MAX, keys_of, node_id},
+    schema::{File, ID_MAX},
+    values::{node_id, not_allowed, required, word},
 };
 use roadstead_base::{
     input,
-    settings::{ClusterId, ConfigError, HostPort, Problem, Timers, section::Section},
+    settings::{ClusterId, HostPort, Invalid, Timers},
 };
 use roadstead_net::tls::{Protection, TlsOptions};
 use roadstead_spec::{NodeId, tenant::Domain};
@@ -17,7 +18,6 @@ use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
 };
-use toml::de::DeTable;
 
 const DATA: &str = "roadstead-data";
 const PORT: u16 = 7400;
@@ -149,67 +149,59 @@ pub fn listen_address(address: &HostPort) -> SocketAddr {
     SocketAddr::new(ip, address.port)
 }
 
-pub(super) fn read_advertise(top: &Section<'_>) -> Result<Option<HostPort>, ConfigError> {
+pub(super) fn read_advertise(file: &File) -> Result<Option<HostPort>, Invalid> {
     let is_usable = |it: &HostPort| !it.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-    top.parsed("advertise", "HOST:PORT at which other nodes reach this one", |text| {
+    word("advertise", &file.advertise, "HOST:PORT at which other nodes reach this one", |text| {
         text.parse().ok().filter(is_usable)
     })
 }
 
-pub(super) fn read(top: &Section<'_>, has_tls: bool) -> Result<Option<JoinOptions>, ConfigError> {
+pub(super) fn read(file: &File) -> Result<Option<JoinOptions>, Invalid> {
     let allowed = "HOST:PORT of a running node, or a list of them; https:// needs a [tls] section";
-    let seeds = top.strings("join", allowed)?.into_iter().map(|text| {
-        let bare = if has_tls { input::url(text).0 } else { text };
-        bare.parse().map_err(|_| {
-            let (value, allowed) = (format!("{text:?}"), allowed.to_owned());
-            top.refuse("join", Problem::OutOfRange { value, allowed })
-        })
+    let seeds = file.join.iter().map(|text| {
+        let bare = if file.tls.is_some() { input::url(text).0 } else { text };
+        bare.parse().map_err(|_| not_allowed("join", format!("{text:?}"), allowed))
     });
     let seeds: Vec<HostPort> = seeds.collect::<Result<_, _>>()?;
     if seeds.is_empty() {
         return Ok(None);
     }
-    let node = top.integer("node", 1, NODE_MAX)?.map(node_id);
-    let cluster = top.parsed("cluster", ClusterId::ALLOWED, ClusterId::parse)?;
-    let mut lists_more = !top.tables("group", &keys_of("group"))?.is_empty();
+    let node = file.node.0.map(node_id);
+    let cluster = word("cluster", &file.cluster, ClusterId::ALLOWED, ClusterId::parse)?;
+    let mut lists_more = !file.group.is_empty();
     if lists_more {
-        top.required("node", 1, node)?;
+        required("node", 1, node)?;
     }
-    lists_more |= read_peers(top, has_tls)?.0.keys().any(|it| Some(*it) != node);
+    lists_more |= read_peers(file)?.0.keys().any(|it| Some(*it) != node);
     let is_complete = lists_more && node.is_some() && cluster.is_some();
     Ok(Some(JoinOptions { seeds, node, cluster, is_complete }))
 }
 
 impl JoinOptions {
-    /// Values for keys that `table` may leave out. Before the admission, node and cluster are
+    /// Values for keys that `file` may leave out. Before the admission, node and cluster are
     /// placeholders.
     pub(super) fn defaults(
         &self,
-        table: &DeTable<'_>,
-        advertised: Option<HostPort>,
+        file: &File,
         admission: Option<&Admission>,
-    ) -> Vec<(&'static str, String)> {
+    ) -> Result<Vec<(&'static str, String)>, Invalid> {
+        let mut listed = read_peers(file)?.0;
+        let advertised = read_advertise(file)?.or_else(|| listed.remove(&self.node?));
         let own = advertised.unwrap_or_else(|| HostPort { port: PORT, ..self.seeds[0].clone() });
         let mut defaults = vec![
             ("data", DATA.to_owned()),
             ("listen.addr", listen_address(&own).to_string()),
-            ("node", admission.map_or(NODE_MAX, |it| it.node.0.into()).to_string()),
+            ("node", admission.map_or(ID_MAX, |it| it.node.0.into()).to_string()),
             ("cluster", admission.map_or("unknown", |it| &it.cluster).to_owned()),
         ];
         let Some(Admission { settings, .. }) = admission.filter(|_| !self.is_complete) else {
-            return defaults;
+            return Ok(defaults);
         };
-        // Timers constrain each other, so they come from one source.
-        let sets_timers =
-            table.get("timers").and_then(|it| it.get_ref().as_table()).is_some_and(|it| {
-                ["profile", "heartbeat_ms", "election_timeout_ms"]
-                    .iter()
-                    .any(|k| it.contains_key(*k))
-            });
-        let needs_tls = table.contains_key("tls")
+        let needs_tls = file.tls.is_some()
             || settings.get("tls.peers").is_some_and(|it| it == Protection::Certificate.name());
         let inherited = SHARED.into_iter().filter(|key| match key.split_once('.') {
-            Some(("timers", _)) => !sets_timers,
+            // Timers constrain each other, so they come from one source.
+            Some(("timers", _)) => !file.timers.sets_elections(),
             Some(("tls", _)) => needs_tls,
             _ => true,
         });
@@ -218,7 +210,7 @@ impl JoinOptions {
         defaults.extend(
             inherited.filter_map(|key| Some((key, settings.get(key).filter(is_single)?.clone()))),
         );
-        defaults
+        Ok(defaults)
     }
 }
 

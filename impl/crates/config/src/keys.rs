@@ -1,39 +1,27 @@
 //! The nodes' signing keys: `key` at the top of the file, and in each `[[peer]]`.
 
-use std::{collections::BTreeMap, sync::Arc};
-
-use roadstead_spec::NodeId;
-
-use super::{GroupConfig, Protocol};
+use crate::{
+    group::{GroupConfig, Protocol},
+    schema::File,
+    values::{path, unusable},
+};
 use roadstead_base::{
     keys::{Keyring, PublicKey, SecretKey},
-    settings::{
-        ClusterId,
-        error::{ConfigError, Problem},
-        section::Section,
-    },
+    settings::{ClusterId, Invalid},
 };
-
-/// The key of one `[[peer]]`.
-pub(super) fn of_peer(peer: &Section<'_>) -> Result<Option<PublicKey>, ConfigError> {
-    let Some(text) = peer.string("key", PublicKey::ALLOWED)? else { return Ok(None) };
-    let key = text.trim().parse::<PublicKey>();
-    key.map(Some).map_err(|error| peer.refuse("key", Problem::Key { why: error.to_string() }))
-}
+use roadstead_spec::NodeId;
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 /// This node's secret, with the keys that the file lists. `None` if it has none: then there can be
 /// no pbft group.
 pub(super) fn read(
-    top: &Section<'_>,
+    top: &File,
+    folder: &Path,
     (cluster, node): (ClusterId, NodeId),
     mut nodes: BTreeMap<NodeId, PublicKey>,
-) -> Result<Option<Arc<Keyring>>, ConfigError> {
-    let Some(file) = top.path("key", "the path of a key file created by `roadstead keys new`")?
-    else {
-        return Ok(None);
-    };
-    let own = SecretKey::load(&file)
-        .map_err(|error| top.refuse("key", Problem::Key { why: error.to_string() }))?;
+) -> Result<Option<Arc<Keyring>>, Invalid> {
+    let Some(file) = path("key", &top.key, folder)? else { return Ok(None) };
+    let own = SecretKey::load(&file).map_err(|error| unusable("key", error))?;
     let public = own.public();
     if let Some(listed) = nodes.insert(node, public).filter(|listed| *listed != public) {
         let why = format!(
@@ -41,7 +29,7 @@ pub(super) fn read(
              {listed}; set `key = \"{public}\"` there, in the configuration files of all nodes",
             file.display()
         );
-        return Err(top.refuse("key", Problem::Key { why }));
+        return Err(unusable("key", why));
     }
     let twice = nodes.iter().find_map(|(one, key)| {
         let other = nodes.iter().find(|(other, of)| *other > one && *of == key)?;
@@ -52,7 +40,7 @@ pub(super) fn read(
             "nodes {one} and {other} have the same key, so one could impersonate the other; \
              generate a new key for one of them with `roadstead keys new`"
         );
-        return Err(top.refuse("key", Problem::Key { why }));
+        return Err(unusable("key", why));
     }
     Ok(Some(Arc::new(Keyring::new(cluster.0, own, nodes))))
 }

@@ -10,22 +10,24 @@ mod backup;
 mod browsers;
 mod catalog;
 pub mod cgroup;
+mod entry;
 mod environment;
 mod etcd;
 mod genesis;
 mod group;
 mod groups;
+mod header;
 pub mod join;
 mod jwt;
 mod keys;
 mod log;
 mod network;
 mod node;
-mod priorities;
 mod resources;
 mod schema;
 mod sources;
 mod tls;
+mod values;
 
 pub use self::{
     backup::BackupSchedule,
@@ -34,8 +36,9 @@ pub use self::{
     etcd::EtcdConfig,
     genesis::{GENESIS_BYTES_MAX, genesis_sha256, read_genesis},
     group::{GroupConfig, GroupDraft, MEMBERS_MAX, Protocol},
+    header::HeaderPolicy,
     log::{LogConfig, LogFormat, LogLevel},
-    network::{HeaderPolicy, socket_address},
+    network::socket_address,
     node::NodeConfig,
     resources::COPY_BYTES_PER_SECOND,
     schema::{KEYS, keys_of},

@@ -1,7 +1,6 @@
 //! `[log]`: the format and the level of log lines.
 
-use crate::schema::keys_of;
-use roadstead_base::settings::{ConfigError, section::Section};
+use serde::Deserialize;
 
 /// Settings for logging to stderr.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -14,7 +13,8 @@ pub struct LogConfig {
 }
 
 /// The format of log lines.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 pub enum LogFormat {
     /// Human-readable text.
@@ -24,20 +24,9 @@ pub enum LogFormat {
     Json,
 }
 
-impl LogFormat {
-    const ALLOWED: &'static str = "\"text\" or \"json\"";
-
-    fn parse(word: &str) -> Option<Self> {
-        match word {
-            "text" => Some(Self::Text),
-            "json" => Some(Self::Json),
-            _ => None,
-        }
-    }
-}
-
 /// The severity of a log line, which indicates whether an operator needs to act.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "lowercase")]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 pub enum LogLevel {
     /// Operator action is required.
@@ -51,27 +40,4 @@ pub enum LogLevel {
     Debug,
     /// The most detail.
     Trace,
-}
-
-impl LogLevel {
-    const ALLOWED: &'static str = "\"error\", \"warn\", \"info\", \"debug\" or \"trace\"";
-
-    fn parse(word: &str) -> Option<Self> {
-        match word {
-            "error" => Some(Self::Error),
-            "warn" => Some(Self::Warn),
-            "info" => Some(Self::Info),
-            "debug" => Some(Self::Debug),
-            "trace" => Some(Self::Trace),
-            _ => None,
-        }
-    }
-}
-
-pub(super) fn read_log(top: &Section<'_>) -> Result<LogConfig, ConfigError> {
-    let log = top.table("log", &keys_of("log"))?;
-    Ok(LogConfig {
-        format: log.parsed("format", LogFormat::ALLOWED, LogFormat::parse)?.unwrap_or_default(),
-        level: log.parsed("level", LogLevel::ALLOWED, LogLevel::parse)?.unwrap_or_default(),
-    })
 }

@@ -1,52 +1,25 @@
-//! `[listen]`, `[[peer]]` and `header`: where a node listens, and how it reaches the others.
+//! `[listen]` and `[[peer]]`: where a node listens, and how it reaches the others.
 
 use crate::{
-    keys,
-    schema::{NODE_MAX, keys_of, node_id},
+    schema::{File, Peer},
+    values::{conflict, node_id, not_allowed, required, unusable, within, word},
 };
 use roadstead_base::{
     input,
     keys::PublicKey,
-    settings::{ConfigError, HostPort, Problem, section::Section},
+    settings::{HostPort, Invalid, Problem},
 };
 use roadstead_spec::NodeId;
 use std::{collections::BTreeMap, net::SocketAddr};
 
-/// The frame header that a node uses with its peers; clients always get the extended one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum HeaderPolicy {
-    /// Offer the extended header, and fall back to the legacy (NuRaft) header if the peer does not
-    /// support it.
-    #[default]
-    Auto,
-    /// Never offer or accept the extended header.
-    Legacy,
-    /// Reject peers that do not support the extended header.
-    Extended,
-}
-
-impl HeaderPolicy {
-    pub(super) const ALLOWED: &'static str = "\"auto\", \"legacy\" or \"extended\"";
-
-    pub(super) fn parse(word: &str) -> Option<Self> {
-        match word {
-            "auto" => Some(Self::Auto),
-            "legacy" => Some(Self::Legacy),
-            "extended" => Some(Self::Extended),
-            _ => None,
-        }
-    }
-}
-
-/// The text of `addr` without a scheme. One that promises TLS needs `[tls]`.
-fn address<'s>(table: &Section<'s>, has_tls: bool) -> Result<Option<&'s str>, ConfigError> {
-    let Some(text) = table.string("addr", "HOST:PORT")? else { return Ok(None) };
+/// An address without its scheme. One that promises TLS needs `[tls]`.
+fn address<'a>(key: &str, text: &'a str, file: &File) -> Result<&'a str, Invalid> {
     let (address, is_https) = input::url(text);
-    if is_https == Some(true) && !has_tls {
-        let rule = "https:// needs a [tls] section (docs/operate/tls.md)".to_owned();
-        return Err(table.refuse("addr", Problem::Conflict { value: format!("{text:?}"), rule }));
+    if is_https == Some(true) && file.tls.is_none() {
+        let rule = "https:// needs a [tls] section (docs/operate/tls.md)";
+        return Err(conflict(key, format!("{text:?}"), rule));
     }
-    Ok(Some(address))
+    Ok(address)
 }
 
 /// What a process can listen on: an IP address, `localhost` or no host at all, and a port.
@@ -60,41 +33,35 @@ pub fn socket_address(text: &str) -> Option<SocketAddr> {
     format!("{host}:{port}").parse::<SocketAddr>().ok().filter(|addr| addr.port() != 0)
 }
 
-pub(super) fn read_listen(top: &Section<'_>, has_tls: bool) -> Result<SocketAddr, ConfigError> {
-    let listen = top.table("listen", &keys_of("listen"))?;
-    address(&listen, has_tls)?;
+pub(super) fn read_listen(file: &File) -> Result<SocketAddr, Invalid> {
+    let (key, text) = ("listen.addr", &file.listen.addr);
+    address(key, text.as_deref().unwrap_or_default(), file)?;
     let allowed = "IP:PORT, for example 0.0.0.0:7400, with a port of 1 to 65535";
-    let addr = listen.parsed("addr", allowed, |text| socket_address(input::url(text).0))?;
-    listen.required("addr", "\"0.0.0.0:7400\" under [listen]", addr)
+    let addr = word(key, text, allowed, |text| socket_address(input::url(text).0))?;
+    required(key, "\"0.0.0.0:7400\" under [listen]", addr)
 }
 
 type Keys = BTreeMap<NodeId, PublicKey>;
 
 /// The own id may be listed, so that all nodes can share one list.
-pub(super) fn read_peers(
-    top: &Section<'_>,
-    has_tls: bool,
-) -> Result<(BTreeMap<NodeId, HostPort>, Keys), ConfigError> {
-    let mut peers = BTreeMap::new();
-    let mut keys = BTreeMap::new();
-    for mut peer in top.tables("peer", &keys_of("peer"))? {
-        let id = peer.integer("id", 1, NODE_MAX)?;
-        let id = node_id(peer.required("id", 2, id)?);
-        peer.relabel(format!("peer {id}: "));
-        let addr = address(&peer, has_tls)?;
-        let addr = peer.required("addr", "\"10.0.0.2:7400\"", addr)?;
-        let addr = addr.parse::<HostPort>().map_err(|error| {
-            peer.refuse(
-                "addr",
-                Problem::OutOfRange { value: format!("{addr:?}"), allowed: error.to_string() },
-            )
-        })?;
+pub(super) fn read_peers(file: &File) -> Result<(BTreeMap<NodeId, HostPort>, Keys), Invalid> {
+    let (mut peers, mut keys) = (BTreeMap::new(), Keys::new());
+    let mut add = |peer: &Peer| {
+        let id = node_id(required("id", 2, peer.id.0)?);
+        let addr = required("addr", "\"10.0.0.2:7400\"", peer.addr.as_ref())?;
+        let addr = address("addr", addr, file)?;
+        let addr =
+            addr.parse::<HostPort>().map_err(|it| not_allowed("addr", format!("{addr:?}"), it))?;
         if peers.insert(id, addr).is_some() {
-            return Err(peer.refuse("id", Problem::Duplicate { value: format!("peer {id}") }));
+            return Err(Invalid::new("id", Problem::Duplicate { value: format!("peer {id}") }));
         }
-        if let Some(key) = keys::of_peer(&peer)? {
-            keys.insert(id, key);
+        if let Some(key) = &peer.key {
+            keys.insert(id, key.trim().parse::<PublicKey>().map_err(|it| unusable("key", it))?);
         }
+        Ok(())
+    };
+    for (place, peer) in file.peer.iter().enumerate() {
+        add(peer).map_err(within("peer", place))?;
     }
     Ok((peers, keys))
 }

@@ -8,23 +8,28 @@ use crate::{
     etcd::EtcdConfig,
     group::GroupConfig,
     groups::read_groups,
+    header::HeaderPolicy,
     join, keys,
-    log::{LogConfig, read_log},
-    network::{HeaderPolicy, read_listen, read_peers},
-    priorities,
-    resources::{self, COPY_BYTES_PER_SECOND, Resources},
-    schema::{NODE_MAX, keys_of, node_id},
+    log::LogConfig,
+    network::{read_listen, read_peers},
+    resources::{self, COPY_BYTES_PER_SECOND},
+    schema::File,
     tls,
+    values::{conflict, node_id, path, required, word},
 };
 use roadstead_base::{
     keys::Keyring,
-    settings::{
-        ClusterId, ConfigError, HostPort, Limits, Problem, Timers, Token, section::Section,
-    },
+    settings::{ClusterId, HostPort, Invalid, Limits, Timers, Token},
 };
 use roadstead_net::{port::Listeners, tls::TlsOptions};
 use roadstead_spec::{NodeId, priority::Priorities, tenant::Domain, version::Release};
-use std::{collections::BTreeMap, net::SocketAddr, num::NonZero, path::PathBuf, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    net::SocketAddr,
+    num::NonZero,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 /// A validated node configuration.
 #[derive(Clone, Debug)]
@@ -139,80 +144,66 @@ impl NodeConfig {
         }
     }
 
+    /// Relative paths begin at `folder`.
     pub(super) fn read(
-        top: &Section<'_>,
+        file: &File,
+        folder: &Path,
         admission: Option<&join::Admission>,
-    ) -> Result<Self, ConfigError> {
-        let node = top.integer("node", 1, NODE_MAX)?;
-        let node = node_id(top.required("node", 1, node)?);
-        let cluster = top.parsed("cluster", ClusterId::ALLOWED, ClusterId::parse)?;
-        let cluster = top.required("cluster", "\"example\"", cluster)?;
-        let data = top.path("data", "the path of a directory")?;
-        let data = top.required("data", "\"data\"", data)?;
-        let header =
-            top.parsed("header", HeaderPolicy::ALLOWED, HeaderPolicy::parse)?.unwrap_or_default();
-        let has_tls = top.table("tls", &keys_of("tls"))?.is_there();
-        let listen = read_listen(top, has_tls)?;
-        let (mut peers, mut keys) = read_peers(top, has_tls)?;
+    ) -> Result<Self, Invalid> {
+        let node = node_id(required("node", 1, file.node.0)?);
+        let cluster = word("cluster", &file.cluster, ClusterId::ALLOWED, ClusterId::parse)?;
+        let cluster = required("cluster", "\"example\"", cluster)?;
+        let data = required("data", "\"data\"", path("data", &file.data, folder)?)?;
+        let listen = read_listen(file)?;
+        let (mut peers, mut keys) = read_peers(file)?;
         if let Some(admission) = admission {
             join::fill(&mut peers, &admission.peers);
             join::fill(&mut keys, &admission.keys);
         }
         let admitted = admission.and_then(|it| it.address.parse().ok());
-        let advertised = join::read_advertise(top)?.or(peers.remove(&node)).or(admitted);
-        let keys = keys::read(top, (cluster, node), keys)?;
-        let groups = read_groups(top, node, &peers, keys.as_deref())?;
-        let priorities = priorities::read(top, &groups)?;
-        let etcd = EtcdConfig::read(top)?;
-        let timers = Timers::read(&top.table("timers", &keys_of("timers"))?)?;
-        let limits = Limits::read(&top.table("limits", &keys_of("limits"))?)?;
+        let advertised = join::read_advertise(file)?.or(peers.remove(&node)).or(admitted);
+        let keys = keys::read(file, folder, (cluster, node), keys)?;
+        let (groups, priorities) = read_groups(file, folder, node, &peers, keys.as_deref())?;
+        let limits = file.limits.check()?;
         if groups.len() > limits.max_groups {
-            let rule = format!("the file has {} groups", groups.len());
-            return Err(top.refuse(
-                "group",
-                Problem::Conflict {
-                    value: format!("limits.max_groups = {}", limits.max_groups),
-                    rule,
-                },
-            ));
+            let value = format!("limits.max_groups = {}", limits.max_groups);
+            return Err(conflict("group", value, format!("the file has {} groups", groups.len())));
         }
-        let storage = top.table("storage", &keys_of("storage"))?;
-        let store = storage.parsed("id", "32 hexadecimal digits", |text| {
+        let store = word("storage.id", &file.storage.id, "32 hexadecimal digits", |text| {
             u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32)
         })?;
-        let reserve_bytes = storage.integer("reserve_bytes", RESERVE_MIN, RESERVE_MAX)?;
-        let tls = tls::read(top)?;
-        let admin = top.table("admin", &keys_of("admin"))?;
-        let admin_token = read_token(&admin)?;
-        let log = read_log(top)?;
+        let (domain, rate) = (&file.tenants.domain, file.copy_bytes_per_second.0);
         let mut config = Self {
+            header: file.header,
+            etcd: EtcdConfig::read(file, folder)?,
+            timers: file.timers.check()?,
+            reserve_bytes: file.storage.reserve_bytes.0,
+            tls: file.tls.as_ref().map(|it| tls::read(it, folder)).transpose()?,
+            admin_token: read_token(&file.admin, folder)?,
+            log: LogConfig { format: file.log.format, level: file.log.level },
+            empty_means_new: store.is_some(),
+            is_insecure: file.listen.insecure,
+            browsers: browsers::read(&file.listen)?,
+            backup: file.backup.as_ref().map(|it| backup::read(it, folder)).transpose()?,
+            tenant_domain: word("tenants.domain", domain, Domain::ALLOWED, |it| it.parse().ok())?,
+            threads: file.threads.0.map(|it| it as usize),
+            memory_bytes: resources::read_memory(file, &limits, peers.len())?,
+            copy_bytes_per_second: rate.and_then(NonZero::new).unwrap_or(COPY_BYTES_PER_SECOND),
+            zone: file.zone.as_deref().map(resources::read_zone).transpose()?,
+            max_cluster_version: read_max_version(file)?,
+            catalog: CatalogOptions::read(file, node, &peers, &groups)?,
             peers,
             keys,
-            header,
             groups,
-            etcd,
-            timers,
             limits,
-            reserve_bytes,
-            tls,
-            admin_token,
-            log,
             store,
-            empty_means_new: store.is_some(),
-            is_insecure: top.table("listen", &keys_of("listen"))?.boolean("insecure")?,
             advertised,
             priorities,
-            browsers: browsers::read(top)?,
-            backup: backup::read(top)?,
-            tenant_domain: read_tenant_domain(top)?,
             ..Self::new(node, cluster, listen, data)
         };
-        let Resources { threads, memory_bytes, copy_bytes_per_second, zone } =
-            resources::read(top, &config.limits, config.peers.len())?;
-        config = Self { threads, memory_bytes, copy_bytes_per_second, zone, ..config };
-        config.max_cluster_version = read_max_version(top)?;
-        config.listeners.policy.crl = tls::read_crl(top)?;
-        config.catalog = CatalogOptions::read(top, node, &config.peers, header, &config.groups)?;
+        if let Some(tls) = &file.tls {
+            config.listeners.policy.crl = path("tls.crl", &tls.crl, folder)?;
+        }
         if let Some(admission) = admission {
             // Only the cluster knows whether it was founded with a catalog.
             let is_listed = |it: &NodeId| *it == node || config.peers.contains_key(it);
@@ -224,19 +215,10 @@ impl NodeConfig {
     }
 }
 
-/// Whether it fits the disk is seen at the start.
-const RESERVE_MIN: u64 = 16 << 20;
-const RESERVE_MAX: u64 = 1 << 40;
-
-fn read_tenant_domain(top: &Section<'_>) -> Result<Option<Domain>, ConfigError> {
-    let tenants = top.table("tenants", &keys_of("tenants"))?;
-    tenants.parsed("domain", Domain::ALLOWED, |text| text.parse().ok())
-}
-
-fn read_max_version(top: &Section<'_>) -> Result<Release, ConfigError> {
+fn read_max_version(file: &File) -> Result<Release, Invalid> {
     let is_supported = |it: &Release| (Release::PREVIOUS..=Release::CURRENT).contains(it);
     let allowed = format!("\"{}\" or \"{}\"", Release::PREVIOUS, Release::CURRENT);
-    let read =
-        top.parsed("max_cluster_version", &allowed, |it| it.parse().ok().filter(is_supported));
-    Ok(read?.unwrap_or(Release::CURRENT))
+    let parse = |it: &str| it.parse().ok().filter(is_supported);
+    Ok(word("max_cluster_version", &file.max_cluster_version, &allowed, parse)?
+        .unwrap_or(Release::CURRENT))
 }

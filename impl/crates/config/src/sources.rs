@@ -1,21 +1,18 @@
 //! The layers of a configuration. Flags override variables, those the file, and that the cluster.
 
 use crate::{
+    entry,
     environment::{Overrides, merge},
     join::{self, Admission},
-    network::read_peers,
     node::NodeConfig,
-    schema::{keys_of, note_misplaced_key},
+    schema::File,
 };
 use roadstead_base::{
     input,
-    settings::{
-        ConfigError,
-        section::{Section, Source},
-    },
+    settings::{ConfigError, Invalid, Problem},
 };
 use std::path::{Path, PathBuf};
-use toml::de::DeTable;
+use toml::de::{DeTable, DeValue};
 
 /// A configuration that is read, but not checked yet.
 #[derive(Debug)]
@@ -48,7 +45,7 @@ impl Sources {
     /// Sets a key such as `listen.addr`. Errors name the flag.
     pub fn set(&mut self, flag: &str, key: &str, value: &str) {
         let mut layer = Overrides::behind(self.end());
-        layer.push(flag.to_owned(), key, value);
+        layer.push(flag, key, value);
         self.layers.push(layer);
     }
 
@@ -59,50 +56,105 @@ impl Sources {
     /// Checks it. With `join` but no admission, the node and the cluster may be placeholders.
     pub fn load(&self, admission: Option<&Admission>) -> Result<NodeConfig, ConfigError> {
         let mut defaults = Overrides::behind(self.end());
-        let join = self.merged(&Overrides::default(), |top, table| {
-            let Some(join) = join::read(top, table.contains_key("tls"))? else { return Ok(None) };
-            let listed = read_peers(top, true)?.0;
-            let own = join::read_advertise(top)?.or_else(|| listed.get(&join.node?).cloned());
-            for (key, value) in join.defaults(table, own, admission) {
-                defaults.push("--join".to_owned(), key, &value);
+        let join = self.merged(&Overrides::default(), |file, _| {
+            let Some(join) = join::read(file)? else { return Ok(None) };
+            for (key, value) in join.defaults(file, admission)? {
+                defaults.push("--join", key, &value);
             }
             Ok(Some(join))
         })?;
-        let config = self.merged(&defaults, |top, _| NodeConfig::read(top, admission))?;
+        let config =
+            self.merged(&defaults, |file, folder| NodeConfig::read(file, folder, admission))?;
         Ok(NodeConfig { join, ..config })
     }
 
-    /// Checks it for a program that does not join, and so needs every required key.
-    pub(super) fn load_alone(&self) -> Result<NodeConfig, ConfigError> {
-        self.merged(&Overrides::default(), |top, _| NodeConfig::read(top, None))
+    /// Checks it for a program that ignores `join`, and so needs every required key.
+    pub(super) fn load_alone(mut self) -> Result<NodeConfig, ConfigError> {
+        self.set("--join", "join", "[]");
+        self.merged(&Overrides::default(), |file, folder| NodeConfig::read(file, folder, None))
     }
 
     fn merged<T>(
         &self,
         defaults: &Overrides,
-        read: impl FnOnce(&Section<'_>, &DeTable<'_>) -> Result<T, ConfigError>,
+        read: impl FnOnce(&File, &Path) -> Result<T, Invalid>,
     ) -> Result<T, ConfigError> {
-        let names = self.layers.iter().chain([defaults]).flat_map(|it| it.variables.clone());
-        let source =
-            Source { file: &self.file, text: &self.text, variables: &Vec::from_iter(names) };
         let mut table = DeTable::new();
         let layers = self.layers.iter().map(|it| &it.text);
         for text in [&defaults.text, &self.text].into_iter().chain(layers) {
-            merge(&mut table, DeTable::parse(text).map_err(|it| source.syntax(&it))?.into_inner());
+            let layer = DeTable::parse(text).map_err(|it| self.syntax(defaults, &it))?;
+            merge(&mut table, layer.into_inner());
         }
-        let top = Section::new(source, String::new(), &table, 0, &keys_of(""));
-        top.and_then(|top| read(&top, &table)).map_err(note_misplaced_key).map_err(name_flag)
+        let (top, folder) = (DeValue::Table(table), self.file.parent().unwrap_or(Path::new("")));
+        entry::deserialize(&top).and_then(|file| read(&file, folder)).map_err(|mut invalid| {
+            let (file, line) = self.place(defaults, position(&top, &invalid.key).unwrap_or(0));
+            invalid.key = name_in_list(&top, &invalid).unwrap_or(invalid.key);
+            // An item of a list of values is known by its line.
+            if let Some((list, place)) = invalid.key.rsplit_once('.')
+                && place.parse::<usize>().is_ok()
+                && !matches!(invalid.problem, Problem::UnknownKey { .. })
+            {
+                invalid.key = list.to_owned();
+            }
+            ConfigError::Invalid { file, line, invalid }
+        })
+    }
+
+    /// The file, variable or flag of a byte position, and its line from 1.
+    fn place(&self, defaults: &Overrides, position: usize) -> (PathBuf, usize) {
+        let mut names = self.layers.iter().chain([defaults]).flat_map(|it| &it.variables);
+        if let Some((_, name)) = names.rfind(|(start, _)| *start <= position) {
+            return (name.into(), 1);
+        }
+        let before = self.text.bytes().take(position);
+        (self.file.clone(), 1 + before.filter(|&byte| byte == b'\n').count())
+    }
+
+    fn syntax(&self, defaults: &Overrides, error: &toml::de::Error) -> ConfigError {
+        let (file, line) = self.place(defaults, error.span().map_or(0, |span| span.start));
+        let mut message = error.message().to_owned();
+        // What a web page or a word processor puts in the place of a space or a quote.
+        let is_odd =
+            |it: &char| "\u{a0}\u{200b}\u{feff}\u{2018}\u{2019}\u{201c}\u{201d}".contains(*it);
+        let written = self.text.lines().nth(line.saturating_sub(1)).filter(|_| file == self.file);
+        if let Some(odd) = written.and_then(|it| it.chars().find(is_odd)) {
+            message += &format!(
+                "; the line contains the non-ASCII character U+{:04X}: retype the line with plain \
+                 spaces and quotes",
+                u32::from(odd)
+            );
+        }
+        ConfigError::Syntax { file, line, message }
     }
 }
 
-/// [`Source`] takes every name for that of a variable.
-fn name_flag(mut error: ConfigError) -> ConfigError {
-    if let ConfigError::Invalid { file, .. } = &mut error
-        && let Some(flag) = file.to_str().and_then(|it| it.strip_prefix("$--"))
-    {
-        *file = format!("--{flag}").into();
-    }
-    error
+/// Where the key at `path` is written, or else the table that lacks it.
+fn position(value: &DeValue<'_>, path: &str) -> Option<usize> {
+    // An unknown key may itself contain dots.
+    let (first, rest) =
+        path.split_once('.').filter(|_| value.get(path).is_none()).unwrap_or((path, ""));
+    let (span, inner) = match value {
+        DeValue::Array(items) => {
+            items.get(first.parse::<usize>().ok()?).map(|it| (it.span(), it))?
+        }
+        _ => value.as_table()?.get_key_value(first).map(|(key, it)| (key.span(), it))?,
+    };
+    position(inner.get_ref(), rest).or(Some(span.start))
+}
+
+/// Calls a `[[peer]]` or a `[[group]]` by its id, or else by its place from 1.
+fn name_in_list(top: &DeValue<'_>, invalid: &Invalid) -> Option<String> {
+    let (list, rest) = invalid.key.split_once('.')?;
+    let (place, key) = rest.split_once('.')?;
+    let place: usize = place.parse().ok()?;
+    let id = top.get(list)?.get_ref().get(place)?.get_ref().get("id").and_then(|it| {
+        let id = it.get_ref().as_integer()?;
+        i32::from_str_radix(id.as_str(), id.radix()).ok().filter(|id| *id >= 0)
+    });
+    Some(match id.filter(|_| !matches!(invalid.problem, Problem::UnknownKey { .. })) {
+        Some(id) => format!("{list} {id}: {key}"),
+        None => format!("[[{list}]] {}: {key}", place + 1),
+    })
 }
 
 impl NodeConfig {

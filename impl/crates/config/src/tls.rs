@@ -1,49 +1,36 @@
 //! `[tls]`: certificates, and who must use TLS.
 
-use crate::schema::keys_of;
-use roadstead_base::settings::{
-    error::{ConfigError, Problem},
-    section::Section,
+use crate::{
+    schema::Tls,
+    values::{not_allowed, path, required, word},
 };
+use roadstead_base::settings::Invalid;
 use roadstead_net::tls::{Demands, Protection, TlsOptions};
-use std::path::PathBuf;
+use std::path::Path;
 
 const DEMANDS: &str = "\"plain\", \"tls\" or \"certificate\"";
 const DEMANDS_ON_PEERS: &str = "\"plain\" (while migrating a cluster to TLS) or \"certificate\"";
 const DOMAINS: &str = "a domain of lower-case letters, digits, dots and hyphens";
 
-/// `None` without the table. Whether its files are there is seen at the start.
-pub(super) fn read(top: &Section<'_>) -> Result<Option<TlsOptions>, ConfigError> {
-    let tls = top.table("tls", &keys_of("tls"))?;
-    if !tls.is_there() {
-        return Ok(None);
-    }
-    let file = |key: &str| {
-        let path = tls.path(key, "the path of a PEM file")?;
-        tls.required(key, format!("\"tls/{key}.pem\""), path)
+/// Whether its files are there is seen at the start.
+pub(super) fn read(tls: &Tls, folder: &Path) -> Result<TlsOptions, Invalid> {
+    let file = |name, text| {
+        let key = format!("tls.{name}");
+        required(&key, format!("\"tls/{name}.pem\""), path(&key, text, folder)?)
     };
-    let mut options = TlsOptions::new(file("cert")?, file("key")?, file("ca")?);
-    if let Some(domain) = tls.parsed("domain", DOMAINS, domain)? {
-        options.domain = domain;
-    }
-    let strict = Demands::STRICT;
-    let demand = |key, default| {
-        Ok::<_, ConfigError>(tls.parsed(key, DEMANDS, protection)?.unwrap_or(default))
-    };
+    let mut options =
+        TlsOptions::new(file("cert", &tls.cert)?, file("key", &tls.key)?, file("ca", &tls.ca)?);
+    options.domain = word("tls.domain", &tls.domain, DOMAINS, domain)?.unwrap_or(options.domain);
+    let (strict, demand) = (Demands::STRICT, |key, text| word(key, text, DEMANDS, protection));
     options.demands = Demands {
-        clients: demand("clients", strict.clients)?,
-        peers: demand("peers", strict.peers)?,
-        admin: demand("admin", strict.admin)?,
+        clients: demand("tls.clients", &tls.clients)?.unwrap_or(strict.clients),
+        peers: demand("tls.peers", &tls.peers)?.unwrap_or(strict.peers),
+        admin: demand("tls.admin", &tls.admin)?.unwrap_or(strict.admin),
     };
     if options.demands.peers == Protection::Tls {
-        let (value, allowed) = ("\"tls\"".to_owned(), DEMANDS_ON_PEERS.to_owned());
-        return Err(tls.refuse("peers", Problem::OutOfRange { value, allowed }));
+        return Err(not_allowed("tls.peers", "\"tls\"", DEMANDS_ON_PEERS));
     }
-    Ok(Some(options))
-}
-
-pub(super) fn read_crl(top: &Section<'_>) -> Result<Option<PathBuf>, ConfigError> {
-    top.table("tls", &keys_of("tls"))?.path("crl", "the path of a PEM or DER file")
+    Ok(options)
 }
 
 fn protection(word: &str) -> Option<Protection> {

@@ -1,17 +1,19 @@
-//! The settings that several crates read: limits, timers, names and addresses; and the reader of a
-//! section of TOML, whose errors name the line.
+//! The settings that several crates read: limits, timers, names and addresses.
 
-pub mod error;
+mod error;
 mod identity;
+mod number;
 mod parameters;
 mod s3;
-pub mod section;
 
 pub(crate) use self::parameters::FRAME_OVERHEAD;
 pub use self::{
     error::{ConfigError, Invalid, Problem},
     identity::{ClusterId, HostPort, NotHostPort, Token},
-    parameters::{HEARTBEATS_PER_ELECTION_TIMEOUT, Limits, Parameter, Timers},
+    number::Number,
+    parameters::{
+        HEARTBEATS_PER_ELECTION_TIMEOUT, Limits, LimitsTable, Parameter, Timers, TimersTable,
+    },
     s3::{S3Credentials, S3Options},
 };
 

@@ -9,10 +9,9 @@ use std::time::Duration;
 use crate::settings::CHUNK_BYTES_MAX;
 use roadstead_spec::wire::{ENTRY_BYTES_MAX, FRAME_BYTES_MAX};
 
-use super::{
-    error::{ConfigError, Invalid, Problem},
-    section::Section,
-};
+use serde::Deserialize;
+
+use super::{Invalid, Number, Problem};
 
 /// Describes a numeric configuration setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +74,7 @@ const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
 macro_rules! parameters {
-    ($(#[$doc:meta])* $name:ident in $section:literal {
+    ($(#[$doc:meta])* $name:ident in $section:literal as $table:ident $(with $more:ident: $of:ident)? {
         $(
             $(#[doc = $about:literal])+
             $field:ident: $ty:ty = $key:literal,
@@ -86,6 +85,14 @@ macro_rules! parameters {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub struct $name {
             $( $(#[doc = $about])+ pub $field: $ty, )+
+        }
+
+        /// The keys that a configuration file sets.
+        #[derive(Clone, Copy, Debug, Default, Deserialize)]
+        #[serde(default, deny_unknown_fields)]
+        pub struct $table {
+            $( $more: Option<$of>, )?
+            $( #[serde(rename = $key)] $field: Number<{ $min }, { $max }>, )+
         }
 
         impl $name {
@@ -105,13 +112,8 @@ macro_rules! parameters {
                 Self { $( $field: Value::from_number(parameters.next().unwrap_or($default)), )+ }
             }
 
-            fn overridden(mut self, section: &Section<'_>) -> Result<Self, ConfigError> {
-                $(
-                    if let Some(number) = section.integer($key, $min, $max)? {
-                        self.$field = Value::from_number(number);
-                    }
-                )+
-                Ok(self)
+            fn overridden(self, table: &$table) -> Self {
+                Self { $( $field: table.$field.0.map_or(self.$field, Value::from_number), )+ }
             }
 
             fn check_ranges(&self) -> Result<(), Invalid> {
@@ -124,7 +126,7 @@ macro_rules! parameters {
 
 parameters! {
     /// Timeouts and intervals.
-    Timers in "timers" {
+    Timers in "timers" as TimersTable with profile: Profile {
         /// Interval between a leader's heartbeats, shared by all groups on the node.
         heartbeat: Duration = "heartbeat_ms", 100, fast 50, 5 => 60_000;
         /// Time without leader contact before a follower starts an election; randomized between one
@@ -164,7 +166,7 @@ parameters! {
 parameters! {
     /// Size and concurrency limits. A request that finds a queue full is rejected with a retryable
     /// error, so memory use stays bounded.
-    Limits in "limits" {
+    Limits in "limits" as LimitsTable {
         /// Maximum size of a client's command. Followers accept the leader's entries regardless of
         /// this limit.
         max_entry_bytes: usize = "max_entry_bytes",
@@ -230,28 +232,40 @@ pub const HEARTBEATS_PER_ELECTION_TIMEOUT: u32 = 3;
 /// Bytes of a message besides its largest entry, generously.
 pub(crate) const FRAME_OVERHEAD: usize = 64 * 1024;
 
-impl Timers {
-    /// Keys of `[timers]` that are not numbers.
-    pub(super) const PROFILE: &'static str = "profile";
-    const PROFILES: &'static str =
-        "\"default\" (election timeout 1 s) or \"fast\" (election timeout 300 ms)";
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Profile {
+    Default,
+    Fast,
+}
 
+impl TimersTable {
+    /// The timers of the profile, with the numbers that are set.
+    pub fn check(&self) -> Result<Timers, Invalid> {
+        let is_fast = matches!(self.profile, Some(Profile::Fast));
+        let timers = if is_fast { Timers::fast() } else { Timers::default() }.overridden(self);
+        timers.check().map(|()| timers)
+    }
+
+    /// Whether it chooses the heartbeat interval or the election timeout.
+    pub fn sets_elections(&self) -> bool {
+        self.profile.is_some() || self.heartbeat.0.or(self.election_timeout.0).is_some()
+    }
+}
+
+impl LimitsTable {
+    /// The default limits, with the numbers that are set.
+    pub fn check(&self) -> Result<Limits, Invalid> {
+        let limits = Limits::default().overridden(self);
+        limits.check().map(|()| limits)
+    }
+}
+
+impl Timers {
     /// Timers for networks and disks with latencies up to tens of milliseconds. Failover takes at
     /// most about one second.
     pub fn fast() -> Self {
         Self::of_defaults(|parameter| parameter.fast)
-    }
-
-    #[doc(hidden)]
-    pub fn read(section: &Section<'_>) -> Result<Self, ConfigError> {
-        let profile = section.parsed(Self::PROFILE, Self::PROFILES, |word| match word {
-            "default" => Some(Self::default()),
-            "fast" => Some(Self::fast()),
-            _ => None,
-        })?;
-        let timers = profile.unwrap_or_default().overridden(section)?;
-        timers.check().map_err(|invalid| at(section, invalid))?;
-        Ok(timers)
     }
 
     /// Validates the range of each timer and the constraints between timers.
@@ -284,13 +298,6 @@ impl Default for Timers {
 }
 
 impl Limits {
-    #[doc(hidden)]
-    pub fn read(section: &Section<'_>) -> Result<Self, ConfigError> {
-        let limits = Self::default().overridden(section)?;
-        limits.check().map_err(|invalid| at(section, invalid))?;
-        Ok(limits)
-    }
-
     /// Bytes of bulk data with which one group has its part of the queue to a peer: four fill it.
     pub const fn group_share_of_peer_queue(&self) -> usize {
         self.peer_queue_bytes / 4
@@ -377,12 +384,6 @@ fn check_range(section: &str, key: &str, number: u64, min: u64, max: u64) -> Res
 
 fn conflict(key: &str, value: impl ToString, rule: String) -> Result<(), Invalid> {
     Err(Invalid::new(key, Problem::Conflict { value: value.to_string(), rule }))
-}
-
-/// Puts an error of `check` at the line of its key.
-fn at(section: &Section<'_>, invalid: Invalid) -> ConfigError {
-    let key = invalid.key.rsplit('.').next().unwrap_or_default();
-    section.refuse(key, invalid.problem)
 }
 
 #[cfg(test)]
