@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use roadstead::config::{ConfigError, NodeConfig, Timers};
+use roadstead_config::{ConfigError, NodeConfig, Timers};
 
 const GOOD: &str = r#"node = 1
 cluster = "test"
@@ -48,12 +48,11 @@ fn append(more: &str, expected: &str) {
 }
 
 #[test]
-fn the_tenants_domain_is_checked_and_never_dropped() {
+fn the_tenants_domain_is_checked() {
     let file = |domain| format!("{GOOD}[tenants]\ndomain = \"{domain}\"\n");
     let error = |domain| parse(&file(domain)).unwrap_err().to_string();
     assert!(error("*.db.example").contains("without a wildcard"));
-    let options = roadstead::NodeOptions::from(parse(&file("db.example")).unwrap());
-    assert_eq!(options.tenant_domain.unwrap().as_str(), "db.example");
+    assert_eq!(parse(&file("db.example")).unwrap().tenant_domain.unwrap().as_str(), "db.example");
 }
 
 #[test]

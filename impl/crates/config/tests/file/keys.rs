@@ -1,9 +1,7 @@
 //! What nodes sign with in pbft groups.
 
-use roadstead::{
-    config::{NodeConfig, Protocol},
-    keys::SecretKey,
-};
+use roadstead_base::keys::SecretKey;
+use roadstead_config::{NodeConfig, Protocol};
 
 /// The file of node 1, whose group has all `keys` as members.
 fn file(keys: &[Option<String>]) -> String {

@@ -5,11 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use roadstead::config::{Limits, NodeConfig, Parameter, Timers};
-use roadstead_config::{KEYS, keys_of};
+use roadstead_config::{KEYS, Limits, NodeConfig, Parameter, Timers, keys_of};
 
 fn docs() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs")
 }
 
 fn read(path: &str) -> String {
@@ -70,7 +69,7 @@ fn the_full_sample_has_every_key_and_the_real_defaults() {
 
     let text = read("examples/node.toml");
     let sample: toml::Table = toml::from_str(&text).unwrap();
-    for (table, _) in KEYS.iter().filter(|it| it.0 != "route") {
+    for (table, _) in KEYS {
         let values = match sample.get(*table) {
             None => &sample,
             Some(toml::Value::Array(tables)) => tables[0].as_table().unwrap(),
@@ -93,8 +92,7 @@ fn the_documentation_explains_every_key() {
     let page = read(PAGE);
     let (text, _) = page.split_once("\n## Constraints").expect("the section after the keys");
     let mut rows = Timers::PARAMETERS.len() + Limits::PARAMETERS.len();
-    // That table is known only to be refused.
-    for (table, keys) in KEYS.iter().filter(|it| it.0 != "route") {
+    for (table, keys) in KEYS {
         let tables = [
             "listen", "peer", "group", "etcd", "route", "jwt", "timers", "limits", "storage",
             "tls", "admin", "log", "backup", "catalog", "tenants",
