@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use roadstead_config::{ConfigError, NodeConfig, Timers};
+use roadstead_config::{ConfigError, LogLevel, NodeConfig, Sources, Timers};
 
 const GOOD: &str = r#"node = 1
 cluster = "test"
@@ -424,4 +424,45 @@ fn limits_that_no_snapshot_would_pass_are_refused() {
         let error = parse(&format!("{GOOD}[limits]\n{limits}")).unwrap_err().to_string();
         assert!(error.contains(rule), "{error}");
     }
+}
+
+#[test]
+fn a_value_may_be_spelt_as_a_variable_gives_it() {
+    let digits = "1234567890".repeat(5);
+    let more = format!(
+        "[etcd]\nhistory_minutes = '2h'\nprogress_seconds = 0x10\n[log]\nlevel = ' WARN '\n\
+         [admin]\ntoken = {digits}\n[catalog]\nfounders = '3, 1 2'\n"
+    );
+    let config = parse(&(GOOD.replace("[listen]", "[listen]\ninsecure = 'True'") + &more)).unwrap();
+    let seconds = [config.etcd.history, config.etcd.progress].map(|it| it.unwrap().as_secs());
+    assert_eq!((seconds, config.log.level), ([7200, 16], LogLevel::Warn));
+    assert_eq!(config.admin_token.unwrap().expose(), digits);
+    assert!(config.is_insecure && config.catalog.founders.len() == 3);
+}
+
+#[test]
+fn lists_and_tables_do_not_stand_for_each_other() {
+    for (line, expected) in [
+        ("log = ['json']", "1: log: a list is not allowed; expected a table"),
+        ("route = ''", "1: route: the string \"\" is not allowed; expected tables [[route]]"),
+        ("log.level = { warn = {} }", "1: log.level: a table is not allowed; expected \"error\""),
+        ("catalog.operators = [\n1]", "2: catalog.operators: the number 1 is not allowed"),
+        ("\n'log.level' = 1", "2: log.level: unknown key"),
+    ] {
+        let said = parse(&format!("{line}\n{GOOD}")).unwrap_err().to_string();
+        assert!(said.starts_with(&format!("folder/n1.toml:{expected}")), "{said}");
+    }
+}
+
+#[test]
+fn an_error_names_the_variable_or_the_flag() {
+    let variables = [("ROADSTEAD_CONFIG_NODE".to_owned(), "0".to_owned())];
+    let mut sources = Sources::read(None, variables).unwrap();
+    let said = |sources: &Sources| sources.load(None).unwrap_err().to_string();
+    assert!(said(&sources).starts_with("$ROADSTEAD_CONFIG_NODE:1: node: \"0\" is not allowed"));
+    sources.set("--id", "node", "zero");
+    assert!(said(&sources).starts_with("--id:1: node: the string \"zero\" is not allowed"));
+    sources.set("--id", "node", "4");
+    sources.set("--join", "join", "a:1");
+    assert_eq!(sources.load(None).unwrap().listen.port(), 7400);
 }
