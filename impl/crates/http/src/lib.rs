@@ -1,4 +1,4 @@
-//! The HTTP handlers of the shared port: the admin API, metrics, the console, JSON-RPC and GraphQL.
+//! The HTTP handlers of the shared port: the admin API, metrics, the console, and service routes.
 //!
 //! Connections and access control are in `roadstead-server`, which calls these routers.
 

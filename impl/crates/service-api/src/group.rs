@@ -1,25 +1,14 @@
 //! A per-request handle to a group: calls its service and enforces the request's memory quota.
 
-use super::{Host, Visitor};
-use crate::error::ApiError;
-use axum::{
-    body::Body,
-    http::header,
-    response::{IntoResponse, Response},
-};
-use http_body_util::BodyExt;
+use crate::host::Replica;
 use parking_lot::Mutex;
 use roadstead_base::{
-    api_types::ErrorCode,
     call::Call,
-    flow::Permit,
-    response::{NoAnswer, Rejection},
+    flow::{Account, Permit},
+    response::{NoAnswer, Rejection, Response},
 };
-use roadstead_node::router::Target;
-use roadstead_shard::Operation;
-use roadstead_spec::GroupId;
-use roadstead_spec::wire::body::Consistency;
-use serde::{Serialize, de::DeserializeOwned};
+use roadstead_spec::{GroupId, wire::body::Consistency};
+use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
 /// What one request may take of the memory of all.
@@ -34,7 +23,7 @@ const PARSED_OBJECT: usize = 512;
 pub(super) const ANSWERED: usize = 8;
 
 /// The memory that a piece of JSON takes when parsed.
-pub(super) fn parsed_bytes(json: &[u8]) -> usize {
+pub fn parsed_bytes(json: &[u8]) -> usize {
     // Other braces open nothing, or are in strings.
     let opens = |pair: &&[u8]| matches!(pair, [b'{', b'"' | b' ' | b'\t' | b'\r' | b'\n']);
     json.len() * PARSED + json.windows(2).filter(opens).count() * PARSED_OBJECT
@@ -42,19 +31,23 @@ pub(super) fn parsed_bytes(json: &[u8]) -> usize {
 
 /// Why a request gets no answer from its service.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(super) enum Unserved {
+pub enum Unserved {
+    /// The group has not responded.
     #[error(transparent)]
     NoAnswer(#[from] NoAnswer),
+    /// The request has exceeded its own memory limit.
     #[error(
         "the response is too large; request less data (any writes in the request may have been \
          applied)"
     )]
     TooLarge,
+    /// All requests together have exceeded theirs.
     #[error(
         "busy: the node has reached its memory limit for requests; try again (any writes in the \
          request may have been applied)"
     )]
     Busy,
+    /// The response cannot be decoded.
     #[error(
         "unexpected response: the group now runs a different service (any writes in the request \
          may have been applied)"
@@ -62,10 +55,13 @@ pub(super) enum Unserved {
     OtherService,
 }
 
-pub(super) struct Group {
-    pub(super) host: Arc<Host>,
-    pub(super) id: GroupId,
-    pub(super) visitor: Visitor,
+/// A group, as one request uses it.
+pub struct Group {
+    /// The node's replica.
+    pub replica: Arc<dyn Replica>,
+    /// The group's id.
+    pub id: GroupId,
+    memory: Account,
     /// The request's permit and its bytes. After one refusal all further bytes are refused.
     spent: Mutex<Result<(Permit, usize), Unserved>>,
     /// One call at a time: its answer is counted before the next is asked for.
@@ -73,18 +69,19 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub(super) fn new(host: Arc<Host>, id: GroupId, visitor: Visitor) -> Self {
-        let spent = Mutex::new(Ok((visitor.memory.permit(), 0)));
-        Self { host, id, visitor, spent, turn: tokio::sync::Mutex::new(()) }
+    /// For a request that is charged to `memory`.
+    pub fn new(replica: Arc<dyn Replica>, id: GroupId, memory: Account) -> Self {
+        let spent = Mutex::new(Ok((memory.permit(), 0)));
+        Self { replica, id, memory, spent, turn: tokio::sync::Mutex::new(()) }
     }
 
     /// For another request of the same connection.
-    pub(super) fn sibling(&self) -> Self {
-        Self::new(Arc::clone(&self.host), self.id, self.visitor.clone())
+    pub fn sibling(&self) -> Self {
+        Self::new(Arc::clone(&self.replica), self.id, self.memory.clone())
     }
 
     /// Takes memory until the request ends.
-    pub(super) fn spend(&self, bytes: usize) -> Result<(), Unserved> {
+    pub fn spend(&self, bytes: usize) -> Result<(), Unserved> {
         let mut spent = self.spent.lock();
         let (permit, sum) = spent.as_mut().map_err(|why| why.clone())?;
         *sum = sum.saturating_add(bytes);
@@ -97,13 +94,13 @@ impl Group {
     }
 
     /// Gives all back: a subscription goes on with its next answer.
-    pub(super) fn renew(&self) {
-        *self.spent.lock() = Ok((self.visitor.memory.permit(), 0));
+    pub fn renew(&self) {
+        *self.spent.lock() = Ok((self.memory.permit(), 0));
     }
 
     /// Takes memory until the result is dropped.
-    pub(super) fn hold(&self, bytes: usize) -> Result<Permit, Unserved> {
-        self.visitor.memory.acquire(bytes).map_err(|_| Unserved::Busy)
+    pub fn hold(&self, bytes: usize) -> Result<Permit, Unserved> {
+        self.memory.acquire(bytes).map_err(|_| Unserved::Busy)
     }
 
     pub(super) async fn call<T: DeserializeOwned, E: DeserializeOwned>(
@@ -120,60 +117,18 @@ impl Group {
     ) -> Result<Result<T, E>, Unserved> {
         let _turn = self.turn.lock().await;
         self.spend(WAITING_BYTES)?;
-        let bytes = call.bytes.clone();
-        let operation = if call.writes {
-            Operation::Write(bytes)
+        let (bytes, limit) = (call.bytes.clone(), Some(REQUEST_BYTES_MAX / ANSWERED));
+        let response = if call.writes {
+            self.replica.propose(bytes, limit).await
         } else {
-            Operation::Query { bytes, consistency }
+            self.replica.query(bytes, consistency, limit).await
         };
-        let handle = self.host.handle.internal().charging(Some(&self.visitor.memory));
-        let handle = handle.with_answer_limit(Some(REQUEST_BYTES_MAX / ANSWERED));
-        let target = Target::new(self.id, self.host.request_timeout).without_waiting();
-        let response =
-            roadstead_shard::Response::from(handle.internal().send(target, operation).await);
-        if let roadstead_shard::Response::Rejected(Rejection::AnswerTooLarge { .. }) = response {
+        if let Response::Rejected(Rejection::AnswerTooLarge { .. }) = response {
             *self.spent.lock() = Err(Unserved::TooLarge);
             return Err(Unserved::TooLarge);
         }
         let answer = response.answer()?;
         self.spend(answer.len() * ANSWERED)?;
         call.read(&answer).ok_or(Unserved::OtherService)
-    }
-
-    /// Reads the request's body.
-    pub(super) async fn body(&self, mut body: Body) -> Result<Vec<u8>, ApiError> {
-        let bad = |why: String| ApiError::new(ErrorCode::BadRequest, why);
-        let (mut bytes, most) = (Vec::new(), self.host.body_bytes_max);
-        let read = async {
-            while let Some(frame) = body.frame().await {
-                let data =
-                    frame.map_err(|error| bad(error.to_string()))?.into_data().unwrap_or_default();
-                if bytes.len() + data.len() > most {
-                    return Err(bad(format!(
-                        "the request is larger than limits.http_body_bytes ({most})"
-                    )));
-                }
-                self.spend(parsed_bytes(&data))?;
-                bytes.extend_from_slice(&data);
-            }
-            Ok(bytes)
-        };
-        let read = roadstead_rt::time::timeout(self.host.read_timeout, read).await;
-        read.map_err(|_| bad("timed out reading the request body".to_owned()))?
-    }
-
-    /// The answer counts until its last byte has left.
-    pub(super) fn respond(&self, answer: &impl Serialize) -> Result<Response, ApiError> {
-        let text = serde_json::to_vec(answer)
-            .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
-        self.renew();
-        let body = Arc::new(self.hold(text.len())?).attach(text);
-        Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
-    }
-}
-
-impl From<Unserved> for ApiError {
-    fn from(why: Unserved) -> Self {
-        Self::new(ErrorCode::Busy, why.to_string())
     }
 }

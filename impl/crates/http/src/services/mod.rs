@@ -1,4 +1,4 @@
-//! The HTTP APIs of services under `/v1/groups/ID/`: Ethereum's JSON-RPC, and GraphQL.
+//! The routes of `roadstead-service-api` under `/v1/groups/ID/`: Ethereum's JSON-RPC, and GraphQL.
 //!
 //! Requests are parsed and responses built on a dedicated thread, started by the first request, so
 //! heartbeats never wait for that work.
@@ -7,31 +7,30 @@
     allow(dead_code, reason = "each interface has a feature, and uses a part of this")
 )]
 
+mod body;
 #[cfg(feature = "evm")]
 mod eth;
 #[cfg(feature = "graphql")]
 mod graphql;
-mod group;
+mod replica;
 #[cfg(any(feature = "evm", feature = "graphql"))]
 mod socket;
 
-use self::group::Group;
+use self::replica::LocalReplica;
 use super::{api::group_id, error::ApiError};
 use axum::Router;
 use futures_util::future::BoxFuture;
 use roadstead_base::{
     api_types::{ErrorCode, GroupStatus},
     flow::Account,
-    response::Rejection,
 };
-use roadstead_kv::LoginAnswer;
 use roadstead_net::{access::Credentials, port::ConnectionSlot};
 use roadstead_node::{Handle, NodeOptions};
 use roadstead_rt::worker::Executor;
+use roadstead_service_api::{group::Group, host::Login};
 use roadstead_spec::GroupId;
 use std::{
     io,
-    pin::Pin,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -65,8 +64,7 @@ impl Visitor {
 }
 
 /// Checks a password with the users of a group, and gives a token for the header `Authorization`.
-pub type Logins = Box<dyn Fn(GroupId, Credentials) -> Checking + Send + Sync>;
-type Checking = Pin<Box<dyn Future<Output = Result<LoginAnswer, Rejection>> + Send>>;
+pub type Logins = Box<dyn Fn(GroupId, Credentials) -> Login + Send + Sync>;
 
 /// What the handlers share.
 struct Host {
@@ -78,9 +76,11 @@ struct Host {
     jwt: Option<roadstead_kv::jwt::Jwt>,
     #[cfg(feature = "graphql")]
     default_group: Option<GroupId>,
-    logins: Logins,
+    logins: Arc<Logins>,
     #[cfg(feature = "evm")]
-    chains: eth::Chains,
+    chains: roadstead_service_api::eth::Chains,
+    #[cfg(feature = "evm")]
+    eth_sockets: Arc<tokio::sync::Semaphore>,
     /// The thread ends when the sender is dropped.
     thread: OnceLock<io::Result<Tasks>>,
 }
@@ -106,9 +106,13 @@ pub fn router(handle: &Handle, options: &NodeOptions, logins: Logins) -> Router 
         jwt: options.etcd.jwt.clone(),
         #[cfg(feature = "graphql")]
         default_group: options.default_group(),
-        logins,
+        logins: Arc::new(logins),
         #[cfg(feature = "evm")]
-        chains: eth::Chains::new(handle.internal().quotas().eth_kept.clone()),
+        chains: roadstead_service_api::eth::Chains::new(
+            handle.internal().quotas().eth_kept.clone(),
+        ),
+        #[cfg(feature = "evm")]
+        eth_sockets: Arc::new(tokio::sync::Semaphore::new(eth::ETH_SOCKETS_MAX)),
         thread: OnceLock::new(),
     }))
 }
@@ -116,9 +120,9 @@ pub fn router(handle: &Handle, options: &NodeOptions, logins: Logins) -> Router 
 impl Host {
     /// The group of a path, and what `choose` has for its service.
     async fn group<T>(
-        self: &Arc<Self>,
+        &self,
         id: &str,
-        visitor: Visitor,
+        visitor: &Visitor,
         choose: impl FnOnce(&GroupStatus) -> Option<T>,
     ) -> Result<(Group, T), ApiError> {
         let id = group_id(id)?;
@@ -134,18 +138,28 @@ impl Host {
             ApiError::new(ErrorCode::NotFound, error)
                 .with_hint("contract groups serve /eth; kv, ledger and utxo groups serve /graphql")
         })?;
-        Ok((Group::new(Arc::clone(self), id, visitor), chosen))
+        let handle = self.handle.internal().charging(Some(&visitor.memory));
+        let (timeout, logins) = (self.request_timeout, Arc::clone(&self.logins));
+        let replica = Arc::new(LocalReplica { handle, id, timeout, logins });
+        Ok((Group::new(replica, id, visitor.memory.clone()), chosen))
     }
 
-    /// Does work on the thread of these interfaces.
+    /// Does work on the thread of these interfaces. The thread and the connection's slot stay in use
+    /// until it is done, even if the client leaves.
     async fn aside<T: Send + 'static>(
-        &self,
+        self: &Arc<Self>,
+        visitor: Visitor,
         work: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, ApiError> {
         let failed = |why: &dyn ToString| ApiError::new(ErrorCode::Internal, why.to_string());
         let thread = self.thread.get_or_init(start_thread).as_ref().map_err(|why| failed(why))?;
         let (done, output) = oneshot::channel();
-        let _ = thread.send(Box::pin(async { drop(done.send(work.await)) }));
+        let held = (Arc::clone(self), visitor);
+        let _ = thread.send(Box::pin(async {
+            let output = work.await;
+            drop(held);
+            drop(done.send(output));
+        }));
         output.await.map_err(|why| failed(&why))
     }
 }

@@ -1,7 +1,7 @@
 //! A WebSocket that ends when its client is silent, does not read or loses its access, and when the
 //! node stops.
 
-use super::group::Group;
+use super::{Host, Visitor};
 use axum::{
     extract::{
         WebSocketUpgrade,
@@ -10,14 +10,19 @@ use axum::{
     response::Response,
 };
 use roadstead_rt::time::{Instant, Interval, timeout};
-use std::sync::Arc;
-
-/// The code and the reason with which a connection is closed.
-pub(super) type Closed = (u16, &'static str);
+use roadstead_service_api::{
+    group::Group,
+    host::{self, Closed},
+};
+use std::{sync::Arc, time::Duration};
+use tokio::sync::watch;
 
 pub(super) struct Socket {
     /// Holds the memory of the socket's buffers.
-    pub(super) group: Group,
+    group: Group,
+    leaving: watch::Receiver<bool>,
+    /// Time between two pings, and the limit of a write.
+    period: Duration,
     socket: WebSocket,
     pings: Interval,
     /// Pings since the client's last message.
@@ -26,6 +31,8 @@ pub(super) struct Socket {
 
 /// Runs `serve` on the thread of these interfaces.
 pub(super) fn accept<F: Future<Output = ()> + Send + 'static>(
+    host: Arc<Host>,
+    visitor: Visitor,
     group: Group,
     upgrade: WebSocketUpgrade,
     message_bytes_max: usize,
@@ -36,29 +43,39 @@ pub(super) fn accept<F: Future<Output = ()> + Send + 'static>(
         .read_buffer_size(4096)
         .max_frame_size(message_bytes_max)
         .max_message_size(message_bytes_max);
-    Ok(upgrade.on_upgrade(|socket| async {
-        let (host, period) = (Arc::clone(&group.host), group.host.read_timeout);
+    Ok(upgrade.on_upgrade(|socket| async move {
+        let (period, Visitor { leaving, revoked, .. }) = (host.read_timeout, visitor.clone());
         let serving = async move {
             let pings = Interval::new(Instant::now() + period, period);
-            let revoked = (group.visitor.revoked)();
-            let served = serve(Socket { group, socket, pings, unanswered: 0 });
+            let revoked = revoked();
+            let served = serve(Socket { group, leaving, period, socket, pings, unanswered: 0 });
             tokio::select! {
                 biased;
                 () = revoked => {}
                 () = served => {}
             }
         };
-        let _ = host.aside(serving).await;
+        let _ = host.aside(visitor, serving).await;
     }))
 }
 
 impl Socket {
-    /// The client's next message. It may be cancelled.
-    pub(super) async fn next(&mut self) -> Result<Utf8Bytes, Closed> {
+    async fn write(&mut self, message: Message) -> Result<(), Closed> {
+        let sent = timeout(self.period, self.socket.send(message)).await;
+        sent.ok()
+            .and_then(Result::ok)
+            .ok_or((1008, "the client is not reading messages fast enough"))
+    }
+}
+
+impl host::Socket for Socket {
+    type Text = Utf8Bytes;
+
+    async fn next(&mut self) -> Result<Utf8Bytes, Closed> {
         loop {
             tokio::select! {
                 biased;
-                _ = self.group.visitor.leaving.changed() => {
+                _ = self.leaving.changed() => {
                     return Err((1001, "the node is shutting down"));
                 }
                 message = self.socket.recv() => {
@@ -85,20 +102,13 @@ impl Socket {
         }
     }
 
-    pub(super) async fn send(&mut self, text: String) -> Result<(), Closed> {
+    async fn send(&mut self, text: String) -> Result<(), Closed> {
         let _held =
             self.group.hold(text.len()).map_err(|_| (1013, "the node is busy; try again"))?;
         self.write(Message::text(text)).await
     }
 
-    pub(super) async fn close(mut self, (code, reason): Closed) {
+    async fn close(mut self, (code, reason): Closed) {
         let _ = self.write(Message::Close(Some(CloseFrame { code, reason: reason.into() }))).await;
-    }
-
-    async fn write(&mut self, message: Message) -> Result<(), Closed> {
-        let sent = timeout(self.group.host.read_timeout, self.socket.send(message)).await;
-        sent.ok()
-            .and_then(Result::ok)
-            .ok_or((1008, "the client is not reading messages fast enough"))
     }
 }

@@ -1,6 +1,7 @@
 //! What a node keeps in memory for the clients of each contract group. None of it is replicated.
 
 use super::{filters::Filters, pool::Pool};
+use crate::host::Writer;
 use parking_lot::Mutex;
 use roadstead_base::flow::{Account, AtomicQuota};
 use roadstead_rt::time::Instant;
@@ -15,21 +16,21 @@ use tokio::sync::Semaphore;
 
 /// Filters and subscriptions of one group on one node.
 pub(super) const FEEDS_MAX: usize = 1_024;
-/// WebSockets of all groups. Their buffers leave half of the interfaces' memory to other requests.
-pub(super) const ETH_SOCKETS_MAX: usize = 250;
 /// Time between two searches for what has expired.
 const SWEEP: Duration = Duration::from_secs(10);
 
-pub(in crate::services) struct Chains {
+/// The chains of all contract groups that clients use.
+pub struct Chains {
     /// By incarnation too: the blocks of a new group have nothing to do with an old filter.
     all: Mutex<BTreeMap<(GroupId, String), Arc<Chain>>>,
     swept: Mutex<Instant>,
     memory: AtomicQuota,
-    pub(super) sockets: Arc<Semaphore>,
 }
 
-pub(super) struct Chain {
-    pub(super) generation: u64,
+/// The filters and waiting transactions of one group.
+pub struct Chain {
+    /// The generation of the group on this node.
+    pub generation: u64,
     pub(super) memory: Account,
     pub(super) feeds: Arc<Semaphore>,
     pub(super) filters: Filters,
@@ -37,16 +38,17 @@ pub(super) struct Chain {
     /// The transactions that requests are sending.
     pub(super) in_flight: Mutex<BTreeSet<B256>>,
     /// Numbers them. Requests share it, so that they need few sessions of the client table.
-    pub(super) writer: OnceLock<roadstead_node::Group>,
+    pub(super) writer: OnceLock<Box<dyn Writer>>,
 }
 
 impl Chains {
-    pub(in crate::services) fn new(memory: AtomicQuota) -> Self {
-        let sockets = Arc::new(Semaphore::new(ETH_SOCKETS_MAX));
-        Self { all: Mutex::default(), swept: Mutex::new(Instant::now()), memory, sockets }
+    /// All that they keep is charged to `memory`.
+    pub fn new(memory: AtomicQuota) -> Self {
+        Self { all: Mutex::default(), swept: Mutex::new(Instant::now()), memory }
     }
 
-    pub(super) fn get(&self, group: GroupId, incarnation: String, generation: u64) -> Arc<Chain> {
+    /// The chain of a group, which the first call creates.
+    pub fn get(&self, group: GroupId, incarnation: String, generation: u64) -> Arc<Chain> {
         let (mut all, mut swept) = (self.all.lock(), self.swept.lock());
         if swept.elapsed() >= SWEEP {
             *swept = Instant::now();

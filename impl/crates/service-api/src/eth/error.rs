@@ -1,6 +1,6 @@
 //! The errors of JSON-RPC. Tools look at geth's codes, and at the beginnings of its texts.
 
-use crate::services::group::Unserved;
+use crate::group::Unserved;
 use roadstead_services::contract::{Data, Refusal};
 use serde::Serialize;
 

@@ -1,21 +1,19 @@
 //! Calls this node's member of a contract group, across changes of leader.
 
 use super::chains::Chain;
-use crate::services::group::{Group, Unserved};
+use crate::{
+    group::{Group, Unserved},
+    host::{RETRY_PAUSE, Replica},
+};
 use roadstead_base::{
     call::Call,
     response::{NoAnswer, Rejection, Response},
 };
-use roadstead_node::{Handle, router::Target};
 use roadstead_rt::time::{Instant, sleep};
 use roadstead_services::contract::{Data, Refusal, calls, rpc};
-use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, Index, wire::body::Consistency};
 use serde::de::DeserializeOwned;
-use std::time::Duration;
-use tokio::sync::watch;
-
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+use std::sync::Arc;
 
 /// How a transaction that is on the chain got there.
 pub(super) enum Sent {
@@ -29,23 +27,21 @@ pub(super) enum Sent {
 
 #[derive(Clone)]
 pub(super) struct Member {
-    handle: Handle,
+    pub(super) replica: Arc<dyn Replica>,
     id: GroupId,
-    timeout: Duration,
     /// The last entry that an answer has included. A read that includes it is linearizable for a
     /// request that came before that answer, so a batch needs the leader only once.
     pub(super) seen: Option<Index>,
 }
 
 impl Member {
-    pub(super) fn of(Group { host, id, visitor, .. }: &Group) -> Self {
-        let handle = host.handle.internal().charging(Some(&visitor.memory));
-        Self { handle, id: *id, timeout: host.request_timeout, seen: None }
+    pub(super) fn of(group: &Group) -> Self {
+        Self { replica: Arc::clone(&group.replica), id: group.id, seen: None }
     }
 
-    /// It ends when the group or the node stops.
-    pub(super) async fn follow(&self) -> Option<watch::Receiver<Index>> {
-        self.handle.follow(self.id).await
+    /// When the retries of a request that begins now end.
+    fn deadline(&self) -> Instant {
+        Instant::now() + 2 * self.replica.timeout()
     }
 
     /// Sends a transaction as a numbered command. However often this node retries it, the state
@@ -55,14 +51,12 @@ impl Member {
         chain: &Chain,
         transaction: Data,
     ) -> Result<Result<Sent, Refusal>, Unserved> {
-        let (call, timeout) = (calls::send(transaction), self.timeout);
-        let writer = chain
-            .writer
-            .get_or_init(|| roadstead_node::Group::of(self.handle.clone(), self.id, timeout));
+        let call = calls::send(transaction);
+        let writer = chain.writer.get_or_init(|| self.replica.writer());
         let numbered = if self.id == GroupId::DEFAULT {
             Response::Rejected(Rejection::Unnumbered)
         } else {
-            write_once(writer, &call.bytes, Instant::now() + 2 * timeout).await
+            writer.write_once(&call.bytes, self.deadline()).await
         };
         let (response, may_be_own) = match numbered {
             Response::Rejected(Rejection::Unnumbered) => self.request(&call).await,
@@ -84,7 +78,7 @@ impl Member {
 
     /// The transaction is paid by now, so a busy group is no reason to give up.
     async fn is_duplicate(&mut self, entry: Index) -> Option<bool> {
-        let deadline = Instant::now() + 2 * self.timeout;
+        let deadline = self.deadline();
         loop {
             match self.call(rpc::is_duplicate(entry)).await {
                 Err(Unserved::NoAnswer(NoAnswer::Rejected(Rejection::Busy(_))))
@@ -109,17 +103,16 @@ impl Member {
 
     /// The response, and whether an earlier attempt may have been committed too.
     async fn request<T>(&mut self, call: &Call<T, Refusal>) -> (Response, bool) {
-        let deadline = Instant::now() + 2 * self.timeout;
+        let deadline = self.deadline();
         let mut unknown = None;
         let response = loop {
             let (bytes, floor) = (call.bytes.clone(), self.seen);
-            let operation = match floor {
-                _ if call.writes => Operation::Write(bytes),
-                Some(_) => Operation::Query { bytes, consistency: Consistency::Stale },
-                None => Operation::Query { bytes, consistency: Consistency::Linearizable },
+            let response = match floor {
+                _ if call.writes => self.replica.propose(bytes, None),
+                Some(_) => self.replica.query(bytes, Consistency::Stale, None),
+                None => self.replica.query(bytes, Consistency::Linearizable, None),
             };
-            let target = Target::new(self.id, self.timeout).without_waiting();
-            let response = Response::from(self.handle.internal().send(target, operation).await);
+            let response = response.await;
             match &response {
                 Response::Answered { applied, .. } if Some(*applied) < floor => {
                     self.seen = None;
@@ -139,29 +132,5 @@ impl Member {
             sleep(RETRY_PAUSE).await;
         };
         (unknown.unwrap_or(response), true)
-    }
-}
-
-/// Retries as [`Member::call`] does, with one ticket for all attempts.
-async fn write_once(writer: &roadstead_node::Group, command: &[u8], deadline: Instant) -> Response {
-    let mut ticket = writer.ticket(command).await;
-    loop {
-        let response = match &mut ticket {
-            Ok(ticket) => writer.send(ticket).await,
-            Err(NoAnswer::Rejected(why)) => Response::Rejected(why.clone()),
-            Err(NoAnswer::Unknown(_)) => Response::Rejected(Rejection::DeadlineExceeded),
-        };
-        let is_transient = matches!(
-            response,
-            Response::Unknown { .. }
-                | Response::Rejected(Rejection::NotLeader { .. } | Rejection::DeadlineExceeded)
-        );
-        if !is_transient || Instant::now() >= deadline {
-            return response;
-        }
-        sleep(RETRY_PAUSE).await;
-        if ticket.is_err() {
-            ticket = writer.ticket(command).await;
-        }
     }
 }

@@ -104,7 +104,7 @@ fn full() -> Error {
 
 /// The missing transaction may come through any member, so this watches the group.
 async fn drain(chain: Arc<Chain>, mut member: Member) {
-    let mut applied = member.follow().await;
+    let mut applied = member.replica.follow().await;
     while let Some(applied) = applied.as_mut().filter(|it| it.has_changed().is_ok()) {
         let (begun, senders) = (Instant::now(), chain.pool.senders(Instant::now()));
         if senders.is_empty() {

@@ -6,7 +6,7 @@
 //! errors of geth's `core/txpool`.
 
 use super::{chains::Chain, error::Error, member::Sent, session::Session};
-use crate::services::group::Unserved;
+use crate::group::Unserved;
 use alloy_consensus::Transaction;
 use roadstead_base::response::NoAnswer;
 use roadstead_services::contract::{B256, Data, Refusal, calls, envelope, rpc};
@@ -30,13 +30,7 @@ impl Drop for InFlight<'_> {
 
 impl Session {
     pub(super) async fn send(&mut self, bytes: Data) -> Result<B256, Error> {
-        if !self
-            .group
-            .host
-            .handle
-            .internal()
-            .refuses_duplicates(self.group.id, self.chain.generation)
-        {
+        if !self.group.replica.refuses_duplicates(self.chain.generation) {
             return match self.try_ask(calls::send(bytes.clone())).await? {
                 Err(Refusal::NonceHigh(next)) => self.queue(bytes, next).await,
                 other => Ok(other?.0),

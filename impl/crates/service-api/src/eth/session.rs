@@ -7,7 +7,7 @@ use super::{
     member::Member,
     params::Params,
 };
-use crate::services::group::{ANSWERED, Group, Unserved, WAITING_BYTES};
+use crate::group::{ANSWERED, Group, Unserved, WAITING_BYTES};
 use roadstead_base::call::Call;
 use roadstead_rt::time::Instant;
 use roadstead_services::contract::{
@@ -45,9 +45,10 @@ fn reply(id: &Value, result: Result<Json, Error>) -> Option<Json> {
     json(Reply { jsonrpc: "2.0", id, result, error }).ok()
 }
 
-pub(super) struct Session {
+/// The state of one HTTP request or WebSocket.
+pub struct Session {
     /// Accounts for the memory of one message.
-    pub(super) group: Group,
+    pub group: Group,
     pub(super) chain: Arc<Chain>,
     pub(super) member: Member,
     /// `None` over HTTP.
@@ -57,13 +58,14 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(group: Group, chain: Arc<Chain>) -> Self {
+    /// A session without subscriptions.
+    pub fn new(group: Group, chain: Arc<Chain>) -> Self {
         let member = Member::of(&group);
         Self { group, chain, member, subscriptions: None, rules: None, failure: None }
     }
 
     /// Calls of a batch run in order, so the transactions of one account may travel in one.
-    pub(super) async fn answer(&mut self, message: &[u8]) -> Option<Json> {
+    pub async fn answer(&mut self, message: &[u8]) -> Option<Json> {
         self.member.seen = None;
         self.failure = self.group.spend(WAITING_BYTES).err();
         let answer = match serde_json::from_slice(message) {

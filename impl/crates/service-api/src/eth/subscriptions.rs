@@ -6,9 +6,9 @@ use super::{
     params::Params,
     session::Session,
 };
-use crate::services::{
+use crate::{
     group::parsed_bytes,
-    socket::{Closed, Socket},
+    host::{Closed, Socket},
 };
 use roadstead_rt::time::{Instant, sleep_until, timeout};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
@@ -59,15 +59,16 @@ impl Session {
         removed.map(|_| true).ok_or_else(|| Error::refused("subscription not found"))
     }
 
-    pub(super) async fn serve(mut self, mut socket: Socket) {
+    /// Serves a WebSocket until it is closed.
+    pub async fn serve(mut self, mut socket: impl Socket) {
         self.subscriptions = Some(BTreeMap::new());
         let Err(closed) = self.talk(&mut socket).await;
         drop(self);
         socket.close(closed).await;
     }
 
-    async fn talk(&mut self, socket: &mut Socket) -> Result<Infallible, Closed> {
-        let mut applied = self.member.follow().await.ok_or(UNAVAILABLE)?;
+    async fn talk(&mut self, socket: &mut impl Socket) -> Result<Infallible, Closed> {
+        let mut applied = self.group.replica.follow().await.ok_or(UNAVAILABLE)?;
         let (mut looked, mut confirmed, mut is_behind) = (Instant::now(), Instant::now(), false);
         loop {
             self.group.renew();
@@ -83,7 +84,7 @@ impl Session {
                 biased;
                 message = socket.next() => {
                     let message = message?;
-                    self.group.spend(parsed_bytes(message.as_ref())).map_err(|_| (1013, "the node is busy; try again"))?;
+                    self.group.spend(parsed_bytes(message.as_bytes())).map_err(|_| (1013, "the node is busy; try again"))?;
                     if let Some(answer) = self.answer(message.as_bytes()).await {
                         socket.send(answer.to_string()).await?;
                     }
@@ -104,7 +105,7 @@ impl Session {
     /// Sends a page of each. Says whether more is there.
     async fn notify(
         &mut self,
-        socket: &mut Socket,
+        socket: &mut impl Socket,
         feeds: &mut BTreeMap<Id, Feed>,
     ) -> Result<bool, Closed> {
         if feeds.is_empty() {

@@ -9,7 +9,6 @@ use roadstead_kv::{
     Asker, Compare, DeleteRangeRequest, KvError, PutRequest, RangeRequest, Request, RequestOp,
     Response, TxnRequest, TxnResponse,
 };
-use roadstead_net::access::Credentials;
 use std::sync::LazyLock;
 
 pub(super) static SCHEMA: LazyLock<Schema<Query, Mutation, EmptySubscription>> =
@@ -62,8 +61,7 @@ pub(super) struct Mutation;
 impl Mutation {
     /// Authenticates a user, and returns a token for the `Authorization` header of later requests.
     async fn login(&self, context: &Context<'_>, user: String, password: String) -> Result<String> {
-        let (group, credentials) = (group(context)?, Credentials { user, password });
-        Ok((group.host.logins)(group.id, credentials).await??)
+        Ok(group(context)?.replica.login(user, password).await??)
     }
 
     /// Sets a key, and returns the revision. With `ifVersion`, the write succeeds only if the key

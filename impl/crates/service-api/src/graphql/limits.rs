@@ -1,10 +1,8 @@
 //! Limits the cost of a GraphQL query. async-graphql's own limits apply too late: its parser
 //! recurses for each bracket, and its checks expand all fragments before they count.
 
-use super::{
-    super::group::{ANSWERED, Group},
-    error,
-};
+use super::error;
+use crate::group::{ANSWERED, Group};
 use async_graphql::{
     Request, Response, ServerResult, Value,
     extensions::{Extension, ExtensionContext, ExtensionFactory, NextResolve, ResolveInfo},

@@ -4,12 +4,8 @@
 //! before [`limits`] has checked them.
 
 use super::{Group, error, ledger, limits};
-use crate::{
-    error::ApiError,
-    services::socket::{self, Closed, Socket},
-};
+use crate::host::{Closed, Socket};
 use async_graphql::{Request, ServerResult, http::ClientMessage};
-use axum::{extract::WebSocketUpgrade, response::Response};
 use futures_util::{
     StreamExt,
     stream::{self, AbortHandle, BoxStream, SelectAll},
@@ -17,24 +13,26 @@ use futures_util::{
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
 
+/// The WebSocket subprotocol.
+pub const PROTOCOL: &str = "graphql-transport-ws";
 /// Subscriptions of one connection.
 const SUBSCRIPTIONS_MAX: usize = 16;
-const MESSAGE_BYTES_MAX: usize = 2 * limits::QUERY_BYTES_MAX;
+/// The largest message that a client may send.
+pub const MESSAGE_BYTES_MAX: usize = 2 * limits::QUERY_BYTES_MAX;
 /// A byte of a request takes so many while it runs.
 const PARSED: usize = 128;
 
-pub(super) fn accept(group: Group, upgrade: WebSocketUpgrade) -> Result<Response, ApiError> {
-    let upgrade = upgrade.protocols(["graphql-transport-ws"]);
-    socket::accept(group, upgrade, MESSAGE_BYTES_MAX, |socket| async {
-        let (running, answers) = Default::default();
-        let mut connection = Connection { socket, is_open: false, running, answers };
-        let Err(closed) = connection.talk().await;
-        connection.socket.close(closed).await;
-    })
+/// Serves a ledger's subscriptions until the socket is closed.
+pub async fn serve(group: Group, socket: impl Socket) {
+    let (running, answers) = Default::default();
+    let mut connection = Connection { group, socket, is_open: false, running, answers };
+    let Err(closed) = connection.talk().await;
+    connection.socket.close(closed).await;
 }
 
-struct Connection {
-    socket: Socket,
+struct Connection<S> {
+    group: Group,
+    socket: S,
     /// Whether the client has sent `connection_init`.
     is_open: bool,
     running: BTreeMap<String, AbortHandle>,
@@ -42,12 +40,12 @@ struct Connection {
     answers: SelectAll<BoxStream<'static, (String, Option<async_graphql::Response>)>>,
 }
 
-impl Connection {
+impl<S: Socket> Connection<S> {
     async fn talk(&mut self) -> Result<Infallible, Closed> {
         loop {
             let answer = tokio::select! {
                 biased;
-                text = self.socket.next() => self.hear(text?.as_str())?,
+                text = self.socket.next() => self.hear(&text?)?,
                 Some((id, answer)) = self.answers.next() => Some(self.next(&id, answer)),
             };
             if let Some(answer) = answer {
@@ -89,7 +87,7 @@ impl Connection {
                 "a connection may have at most {SUBSCRIPTIONS_MAX} subscriptions"
             )));
         }
-        let group = Arc::new(self.socket.group.sibling());
+        let group = Arc::new(self.group.sibling());
         let held = group.hold(bytes * PARSED).map_err(error)?;
         let answers = ledger::SCHEMA.execute_stream(limits::admit(request, bytes, &group)?);
         let answers = answers.map(move |answer| {

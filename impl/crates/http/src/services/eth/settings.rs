@@ -3,7 +3,7 @@
 use super::find;
 use crate::{
     error::ApiError,
-    services::{Host, Visitor},
+    services::{Host, Visitor, body},
 };
 use axum::{
     Extension, Json,
@@ -32,8 +32,8 @@ pub(in crate::services) async fn get(
     Extension(visitor): Extension<Visitor>,
     Path(id): Path<String>,
 ) -> Result<Json<Settings>, ApiError> {
-    let (group, chain) = find(&host, &id, visitor).await?;
-    let refuses = host.handle.internal().refuses_duplicates(group.id, chain.generation);
+    let (group, chain) = find(&host, &id, &visitor).await?;
+    let refuses = group.replica.refuses_duplicates(chain.generation);
     Ok(Json(Settings { duplicates: if refuses { Duplicates::Error } else { Duplicates::Hash } }))
 }
 
@@ -43,8 +43,9 @@ pub(in crate::services) async fn post(
     Path(id): Path<String>,
     body: axum::body::Body,
 ) -> Result<Json<Settings>, ApiError> {
-    let (group, chain) = find(&host, &id, visitor).await?;
-    let settings: Settings = serde_json::from_slice(&group.body(body).await?).map_err(|why| {
+    let (group, chain) = find(&host, &id, &visitor).await?;
+    let body = body::read(&host, &group, body).await?;
+    let settings: Settings = serde_json::from_slice(&body).map_err(|why| {
         ApiError::new(ErrorCode::BadRequest, why.to_string())
             .with_hint(r#"send {"duplicates": "error"} or {"duplicates": "hash"}"#)
     })?;

@@ -96,8 +96,7 @@ impl Subscription {
     ) -> Result<impl Stream<Item = Result<Transaction>> + use<>> {
         let group = Arc::clone(group(context)?);
         let _held = group.hold(FEED_BYTES)?;
-        let applied =
-            group.host.handle.follow(group.id).await.ok_or("the node is shutting down")?;
+        let applied = group.replica.follow().await.ok_or("the node is shutting down")?;
         // Linearizable, so this member has all that the client may know of.
         let now = group.call(calls::about()).await??.transactions;
         let (asset, after, page) = (parsed(asset)?, after.unwrap_or(now), VecDeque::new());
