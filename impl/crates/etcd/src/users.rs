@@ -1,12 +1,11 @@
 //! Handles logins, and client requests that read or change users and roles.
 
 mod service;
-mod tenant;
 
 use super::{
     asked::Asked,
     connection::Connection,
-    error,
+    error::{self, Cause},
     groups::{Answered, Groups, QUORUM_WAIT},
     passwords::{Passwords, Requester},
 };
@@ -14,6 +13,7 @@ use roadstead_base::env::random;
 use roadstead_kv as kv;
 use roadstead_kv::{
     AuthError, AuthRequest, AuthResponse, NodeRequest, Provenance, Request, UsersVersion,
+    tenant::Refusal,
 };
 use roadstead_proto::etcdserverpb as pb;
 use roadstead_spec::GroupId;
@@ -84,27 +84,49 @@ impl Users {
         name: String,
         password: String,
     ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
-        if self.groups.is_tenant() {
-            return self.login_to_tenant(asked, group, by, name, password).await;
-        }
         let request = Request::Auth(AuthRequest::Login(name.clone()));
         // Root needs a token to save what is left of a cluster. A stale replica may not know the
         // newest password, so it rejects nobody; and current members reject a token for an old one.
         if name == kv::ROOT
+            && !self.groups.is_tenant()
             && let Some((header, answer)) = self.login_without_quorum(asked, group, &request).await
             && let Some(login) = answer.login
             && self.passwords.is_right(by, password.clone(), login.password).await?
         {
             return Ok((header, self.token(group, name, answer.users_revision, login.token)?));
         }
-        replace_key(&self.groups, asked, group, false).await?;
-        let (header, answer) =
-            answer(&self.groups.query_anywhere(asked, group, &request, false).await?)?;
-        let login = answer.login.ok_or_else(|| error::foreign_answer(group))?;
+        let answered = self.read_login(asked, group, &request).await?;
+        let (header, answer) = answer(&answered)?;
+        let login = answer.login.ok_or_else(|| answered.foreign())?;
         if !self.passwords.is_right(by, password, login.password).await? {
             return Err(error::of_users(AuthError::Failed));
         }
         Ok((header, self.token(group, name, answer.users_revision, login.token)?))
+    }
+
+    /// The group's response to a login, once it has a key for tokens.
+    async fn read_login(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        login: &Request,
+    ) -> Result<Answered, Status> {
+        if !self.groups.is_tenant() {
+            replace_key(&self.groups, asked, group, false).await?;
+        }
+        let read = || self.groups.query_anywhere(asked, group, login, false);
+        match read().await {
+            // A restore discards the key, and a state machine has no random bytes for the next one.
+            Err(why)
+                if self.groups.is_tenant()
+                    && Cause::of(&why) == Some(Cause::Tenant(Refusal::NoTokenKey)) =>
+            {
+                let set = NodeRequest::SetTokenKey(new_secret()?);
+                self.groups.node_write::<()>(asked, group, &set).await?;
+                read().await
+            }
+            answered => answered,
+        }
     }
 
     /// The local replica's response to a login, if no quorum responds.
@@ -133,10 +155,10 @@ impl Users {
             return Ok(self.groups.policy.tokens.issue(own));
         };
         jwt.sign(name, revision).ok_or_else(|| {
-            Status::failed_precondition(
+            self.groups.replicas().redact(Status::failed_precondition(
                 "roadstead: this node can verify JWTs but has no key to sign them; get a token \
                  from your token issuer, or add private_key to [jwt] or priv-key to --auth-token",
-            )
+            ))
         })
     }
 }
