@@ -156,18 +156,18 @@ impl EtcdSession {
         &self,
         request: Request,
         token: Option<&MetadataValue<Ascii>>,
-    ) -> Result<(), Failed> {
+    ) -> Result<(), Status> {
         // Cheap: a channel is a handle, and each call needs one of its own.
         let mut kv = self.kv.clone();
-        let (is_write, outcome) = match request {
+        let outcome = match request {
             Request::Put { key, value } if self.conditional => {
                 let txn = self.request(token, conditional_put(key.into(), value));
-                (true, timeout(self.timeout, kv.txn(txn)).await.map(|answer| answer.map(|_| ())))
+                timeout(self.timeout, kv.txn(txn)).await.map(|answer| answer.map(|_| ()))
             }
             Request::Put { key, value } => {
                 let put = self
                     .request(token, PutRequest { key: key.into(), value, ..PutRequest::default() });
-                (true, timeout(self.timeout, kv.put(put)).await.map(|answer| answer.map(|_| ())))
+                timeout(self.timeout, kv.put(put)).await.map(|answer| answer.map(|_| ()))
             }
             Request::Get { key, consistency } => {
                 let serializable = consistency == ReadConsistency::Serializable;
@@ -181,21 +181,11 @@ impl EtcdSession {
                         ..RangeRequest::default()
                     },
                 );
-                (
-                    false,
-                    timeout(self.timeout, kv.range(range)).await.map(|answer| answer.map(|_| ())),
-                )
+                timeout(self.timeout, kv.range(range)).await.map(|answer| answer.map(|_| ()))
             }
         };
-        let status = match outcome {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(status)) => status,
-            Err(_) => Status::deadline_exceeded(format!("no response within {:?}", self.timeout)),
-        };
-        Err(Failed {
-            kind: kind(status.code()),
-            unknown: is_write && may_have_happened(&status),
-            text: text(&status),
+        outcome.unwrap_or_else(|_| {
+            Err(Status::deadline_exceeded(format!("no response within {:?}", self.timeout)))
         })
     }
 }
@@ -203,16 +193,24 @@ impl EtcdSession {
 impl Ask for EtcdSession {
     /// If the token has expired, logs in again and retries once.
     async fn ask(&self, request: Request) -> Result<(), Failed> {
-        let Some(login) = &self.login else { return self.send(request, None).await };
+        let is_write = matches!(request, Request::Put { .. });
+        let failed = |status: Status| Failed {
+            kind: kind(status.code()),
+            unknown: is_write && may_have_happened(&status),
+            text: text(&status),
+        };
+        let Some(login) = &self.login else {
+            return self.send(request, None).await.map_err(failed);
+        };
         let token = login.current().await;
-        let failed = match self.send(request.clone(), token.as_ref()).await {
-            Err(failed) if failed.kind == kind(Code::Unauthenticated) => failed,
-            result => return result,
+        let expired = match self.send(request.clone(), token.as_ref()).await {
+            Err(status) if status.code() == Code::Unauthenticated => failed(status),
+            result => return result.map_err(failed),
         };
         match timeout(self.timeout, Box::pin(login.renew(token))).await {
-            Ok(Ok(token)) => self.send(request, token.as_ref()).await,
-            Ok(Err(why)) => Err(Failed { text: why.to_string(), ..failed }),
-            Err(_) => Err(failed),
+            Ok(Ok(token)) => self.send(request, token.as_ref()).await.map_err(failed),
+            Ok(Err(why)) => Err(Failed { text: why.to_string(), ..expired }),
+            Err(_) => Err(expired),
         }
     }
 }
@@ -232,7 +230,7 @@ fn conditional_put(key: Bytes, value: Bytes) -> TxnRequest {
 }
 
 /// Whether a put that ended so may have been committed. Of *Unavailable*, only what etcd says
-/// before it proposes anything is certain.
+/// before it proposes anything is certain. etcd's API tells these errors apart only by their text.
 fn may_have_happened(status: &Status) -> bool {
     match status.code() {
         Code::Unavailable => {
