@@ -2,7 +2,7 @@
 
 use super::admin::{Admin, AdminError};
 use futures_util::future::{join, join_all};
-pub(super) use roadstead_base::health::GroupView;
+pub(super) use roadstead_base::health::{Complaint, GroupView};
 use roadstead_base::{
     api_types::{GroupList, GroupStatus, NodeStatus},
     catalog::Listing,
@@ -214,7 +214,7 @@ pub(super) mod tests {
         let equivocations = vec![Equivocation { member: 3, view: 7, signed, signatures }];
         let group = GroupStatus { equivocations, ..group(1, Role::Follower, Some(2), 4, 9) };
         let line = format!("group 1, node 1: member 3, view 7: {}", Equivocation::ADVICE);
-        assert_eq!(Vec::from_iter(complaints(1, &group)), [line]);
+        assert_eq!(Vec::from_iter(complaints(1, &group).map(|it| it.to_string())), [line]);
     }
 
     #[test]
@@ -227,7 +227,7 @@ pub(super) mod tests {
             node(3, &[1, 2], vec![]),
         ];
         let view = &groups(&answers)[0];
-        assert_eq!(view.problems, ["group 3, node 1: failed: entry 7 is damaged"]);
+        assert_eq!(json!(view.problems), json!(["group 3, node 1: failed: entry 7 is damaged"]));
         assert_eq!(
             (view.alive, view.healthy, view.members[0].role),
             (1, false, None),

@@ -14,7 +14,7 @@ use roadstead_spec::{cluster::health::Cause, priority::DEFAULT, version::Release
 use super::{
     admin::Admin,
     block_on,
-    cluster::{self, Cluster, GroupView, NodeAnswer},
+    cluster::{self, Cluster, Complaint, GroupView, NodeAnswer},
     endpoints::Writer,
     failure::Failure,
     output::{Output, lines, seconds, table},
@@ -64,7 +64,7 @@ struct Report<'a> {
     tenants: Vec<TenantRow>,
     /// Reports of single replicas that `problems` already quotes or supersedes.
     #[serde(skip)]
-    covered: BTreeSet<String>,
+    covered: BTreeSet<Complaint>,
 }
 
 #[derive(Serialize)]
@@ -107,7 +107,11 @@ impl<'a> Report<'a> {
                 && let Some(replica) = replicas.iter().find(|it| it.node == *node)
                 && let Some(reason) = &replica.reason
             {
-                covered.extend(ids.iter().map(|id| format!("group {id}, node {node}: {reason}")));
+                covered.extend(ids.iter().map(|id| Complaint::Replica {
+                    group: id.get(),
+                    node: node.0,
+                    why: reason.clone(),
+                }));
             }
         }
         let nodes = answers.iter().map(|NodeAnswer { endpoint, answer }| NodeReport {
@@ -361,7 +365,7 @@ fn problems(report: &Report<'_>, all: bool) -> impl Iterator<Item = String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Cluster, NodeAnswer, Report};
+    use super::{Cluster, Complaint, NodeAnswer, Report};
     use crate::admin::AdminError;
     use crate::cluster::tests::{group, node};
     use roadstead_base::{
@@ -510,7 +514,7 @@ and run `roadstead node replace 3 NEW`, because no running node can take over it
         let mut report = Report::of(&answers, &Cluster::new(&answers));
         for it in &mut report.groups {
             (it.tenant, it.problems) =
-                (format!("t{}", it.id).parse().ok(), vec![it.id.to_string()]);
+                (format!("t{}", it.id).parse().ok(), vec![Complaint::Group(it.id.to_string())]);
         }
         let short = super::text(&report, false);
         assert!(short.lines().count() < 50 && short.contains("t7 (7)"), "{short}");
