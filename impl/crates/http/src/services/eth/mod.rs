@@ -1,23 +1,8 @@
-//! Ethereum's JSON-RPC for contract groups. Sources: JSON-RPC 2.0; ethereum/execution-apis; geth.
+//! The routes of Ethereum's JSON-RPC.
 
-mod chains;
-mod error;
-mod feed;
-mod filters;
-mod member;
-mod methods;
-mod objects;
-mod params;
-mod pool;
-mod send;
-mod session;
 pub(super) mod settings;
-mod subscriptions;
 
-pub(super) use chains::Chains;
-
-use self::session::Session;
-use super::{Host, Visitor, group::Group, socket};
+use super::{Host, Visitor, body, socket};
 use crate::error::ApiError;
 use axum::{
     Extension,
@@ -27,17 +12,16 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use roadstead_base::api_types::{ErrorCode, GroupStatus};
-use roadstead_services::contract::BYTES_MAX;
+use roadstead_service_api::{
+    eth::{Chain, ETH_MESSAGE_BYTES_MAX, Session},
+    group::Group,
+};
 use std::sync::Arc;
 
-/// The largest transaction in hexadecimal, and its call.
-const ETH_MESSAGE_BYTES_MAX: usize = 2 * BYTES_MAX + (4 << 10);
+/// WebSockets of all groups. Their buffers leave half of the interfaces' memory to other requests.
+pub(super) const ETH_SOCKETS_MAX: usize = 250;
 
-async fn find(
-    host: &Arc<Host>,
-    id: &str,
-    visitor: Visitor,
-) -> Result<(Group, Arc<chains::Chain>), ApiError> {
+async fn find(host: &Host, id: &str, visitor: &Visitor) -> Result<(Group, Arc<Chain>), ApiError> {
     let choose = |it: &GroupStatus| {
         (it.service == "contract").then(|| (it.incarnation.clone(), it.generation))
     };
@@ -52,12 +36,12 @@ pub(super) async fn post(
     Path(id): Path<String>,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let (group, chain) = find(&host, &id, visitor).await?;
-    let body = group.body(body).await?;
-    host.aside(async move {
+    let (group, chain) = find(&host, &id, &visitor).await?;
+    let body = body::read(&host, &group, body).await?;
+    host.aside(visitor, async move {
         let mut session = Session::new(group, chain);
         match session.answer(&body).await {
-            Some(answer) => session.group.respond(&answer),
+            Some(answer) => body::respond(&session.group, &answer),
             None => Ok(StatusCode::NO_CONTENT.into_response()),
         }
     })
@@ -70,15 +54,22 @@ pub(super) async fn get(
     Path(id): Path<String>,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, ApiError> {
-    let (group, chain) = find(&host, &id, visitor).await?;
+    let (group, chain) = find(&host, &id, &visitor).await?;
     let how = |_| ApiError::new(ErrorCode::MethodNotAllowed, "use POST, or open a WebSocket");
-    let slot = Arc::clone(&host.chains.sockets).try_acquire_owned().map_err(|_| {
-        let most = chains::ETH_SOCKETS_MAX;
+    let slot = Arc::clone(&host.eth_sockets).try_acquire_owned().map_err(|_| {
+        let most = ETH_SOCKETS_MAX;
         ApiError::new(ErrorCode::Busy, format!("the node has reached its limit of {most} WebSockets; poll a filter over HTTP instead"))
     })?;
     let session = Session::new(group.sibling(), chain);
-    socket::accept(group, upgrade.map_err(how)?, ETH_MESSAGE_BYTES_MAX, |socket| async {
-        session.serve(socket).await;
-        drop(slot);
-    })
+    socket::accept(
+        host,
+        visitor,
+        group,
+        upgrade.map_err(how)?,
+        ETH_MESSAGE_BYTES_MAX,
+        |socket| async {
+            session.serve(socket).await;
+            drop(slot);
+        },
+    )
 }
