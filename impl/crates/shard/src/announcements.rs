@@ -38,7 +38,7 @@ impl Announcements {
 
     /// Once per turn.
     pub(crate) fn poll(&mut self, ctx: &mut Context) {
-        if ctx.now >= self.due || ctx.peers.counted.len() > self.announced {
+        if ctx.now >= self.due || ctx.net.counted.len() > self.announced {
             self.announce_to_all(ctx);
         }
     }
@@ -47,8 +47,8 @@ impl Announcements {
     fn announce_to_all(&mut self, ctx: &mut Context) {
         let timeout = ctx.election_ms();
         self.due = ctx.now.plus(ANNOUNCE_EVERY_ELECTION_TIMEOUTS * timeout);
-        self.announced = ctx.peers.counted.len();
-        ctx.peers.links.clone().into_iter().for_each(|peer| self.announce(ctx, peer));
+        self.announced = ctx.net.counted.len();
+        ctx.net.links.clone().into_iter().for_each(|peer| self.announce(ctx, peer));
     }
 
     /// Tells a peer the addresses that were set at run time, and which incarnations are superseded:
@@ -58,15 +58,14 @@ impl Announcements {
         for &(group, incarnation) in &self.superseded {
             self.tell_if_superseded(ctx, to, group, incarnation);
         }
-        let (from, group) = (ctx.options.node, GroupId::DEFAULT);
-        let route = Route { from, to, group, incarnation: Incarnation::default() };
+        let route = ctx.net.route(to);
         if !self.addresses.is_empty() {
-            ctx.send_members(&route, &Members::Addresses(self.addresses.clone()));
+            ctx.net.send_members(&route, &Members::Addresses(self.addresses.clone()));
         }
-        let counts = |(node, _): &(NodeId, _)| *node != to && ctx.peers.counted.contains(node);
-        let stores = Vec::from_iter(ctx.peers.stores.clone().into_iter().filter(counts));
+        let counts = |(node, _): &(NodeId, _)| *node != to && ctx.net.counted.contains(node);
+        let stores = Vec::from_iter(ctx.net.stores.clone().into_iter().filter(counts));
         if !stores.is_empty() {
-            ctx.send_members(&route, &Members::Stores(stores));
+            ctx.net.send_members(&route, &Members::Stores(stores));
         }
     }
 
@@ -78,8 +77,8 @@ impl Announcements {
         incarnation: Incarnation,
     ) {
         if self.superseded.contains(&(group, incarnation)) {
-            let route = Route { from: ctx.options.node, to, group, incarnation };
-            ctx.send_members(&route, &Members::Superseded);
+            let route = Route { from: ctx.net.own, to, group, incarnation };
+            ctx.net.send_members(&route, &Members::Superseded);
         }
     }
 

@@ -1,11 +1,13 @@
 //! The state that all groups of a shard share during a turn (one iteration of the event loop).
 
-mod peers;
+mod network;
+mod numbers;
 mod quotas;
 mod reports;
 mod requests;
 
-pub(crate) use peers::PeerNodes;
+pub(crate) use network::Network;
+pub(crate) use numbers::Numbers;
 pub(crate) use quotas::Quotas;
 pub(crate) use reports::Reports;
 pub use reports::{Counters, Latencies};
@@ -17,7 +19,7 @@ use crate::{
     io::{Outputs, ReplyTo},
     leadership::Leadership,
     options::ShardOptions,
-    outgoing::{Outgoing, encoded},
+    outgoing::encoded,
     quiet::Sleepers,
     signing::check::Lent,
     space::Space,
@@ -25,8 +27,6 @@ use crate::{
     trace::Keeper,
     transfers::Transfers,
 };
-use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead_applier::TransferId;
 use roadstead_base::{
     answer::Answer,
     outcome::Outcome,
@@ -35,25 +35,24 @@ use roadstead_base::{
 use roadstead_spec::{
     GroupId, Index, NodeId, Term,
     outbox::Action,
-    raft::{Effect, ReadId},
+    raft::Effect,
     wire::{
         Lane,
         body::{ForwardResponse, PayloadSpan, Route},
     },
 };
 use roadstead_store::{Entry, pool::Pool};
-use std::{ops::RangeInclusive, time::Duration};
+use std::time::Duration;
 
 /// Shared by the groups of a shard; lent to the group that is being stepped.
 pub(crate) struct Context {
     pub(crate) options: ShardOptions,
     pub(crate) now: Millis,
     pub(crate) out: Outputs,
-    pub(crate) frames: Outgoing,
     pub(crate) timers: Timers,
     /// When the commit notices of Raft leaders are due. Most are cancelled before.
     pub(crate) notices: Timers,
-    pub(crate) peers: PeerNodes,
+    pub(crate) net: Network,
     pub(crate) quotas: Quotas,
     pub(crate) requests: Requests,
     pub(crate) leadership: Leadership,
@@ -74,24 +73,19 @@ pub(crate) struct Context {
     pub(crate) answer_lists: Pool<(Index, Answer)>,
     /// Records what happens.
     pub(crate) records: Keeper,
-    rng: StdRng,
-    numbers: u64,
+    pub(crate) numbers: Numbers,
 }
-
-/// The top bit stays clear so that numbers never wrap, and the low half numbers snapshot transfers.
-const FIRST_NUMBER_MASK: u64 = 0x7fff_ffff << 32;
 
 impl Context {
     pub(crate) fn new(options: ShardOptions, seed: u64) -> Self {
         Self {
             records: Keeper::new(options.traced),
-            peers: PeerNodes::new(options.node, options.boot),
+            net: Network::new(options.node, options.boot),
             sleepers: Sleepers::default(),
             salt: u128::from(seed) << 64 | u128::from(options.boot) << 32,
             options,
             now: Millis(0),
             out: Outputs::default(),
-            frames: Outgoing::default(),
             timers: Timers::default(),
             notices: Timers::default(),
             quotas: Quotas::default(),
@@ -107,8 +101,7 @@ impl Context {
             spans: Vec::new(),
             entry_lists: Pool::default(),
             answer_lists: Pool::default(),
-            rng: StdRng::seed_from_u64(seed),
-            numbers: seed & FIRST_NUMBER_MASK,
+            numbers: Numbers::new(seed),
         }
     }
 
@@ -135,47 +128,12 @@ impl Context {
         Duration::from_millis(self.now.since(since) + 1)
     }
 
-    /// A number that was not used before with this boot count. A restored copy of the data directory
-    /// repeats that count, and must not take the responses to an earlier process's requests, so each
-    /// process counts from a random number.
-    pub(crate) fn number(&mut self) -> u64 {
-        self.numbers += 1;
-        self.numbers
-    }
-
-    /// A new name under which the applier stages a snapshot. The sender's name will not do: an
-    /// aborted transfer may begin again, and a late `Staged` would then install deleted data.
-    pub(crate) fn staging_id(&mut self, sender: NodeId) -> TransferId {
-        TransferId { sender, number: self.number() }
-    }
-
     /// Something is wrong: the last records are to be kept permanently. Of several in one turn the
     /// first counts.
     pub(crate) fn dump(&mut self, reason: impl FnOnce() -> String) {
         if self.out.dump.is_none() {
             self.out.dump = self.records.dump(reason());
         }
-    }
-
-    /// Whether bulk data may go to `peer` now, or would only wait in memory.
-    pub(crate) fn has_bulk_room(&self, peer: NodeId) -> bool {
-        self.bulk_room_left(peer) > 0
-    }
-
-    /// Bytes of bulk data that may still go to `peer` with this turn.
-    pub(crate) fn bulk_room_left(&self, peer: NodeId) -> usize {
-        let room = self.quotas.bulk_room.get(&peer);
-        room.map_or(usize::MAX, |room| room.saturating_sub(self.frames.bulk_bytes(peer)))
-    }
-
-    /// A read id that was never used before.
-    pub(crate) fn read_id(&mut self) -> ReadId {
-        ReadId { node: self.options.node, boot: self.options.boot, number: self.number() }
-    }
-
-    /// A number that the seed decides.
-    pub(crate) fn random(&mut self, range: RangeInclusive<u64>) -> u64 {
-        self.rng.random_range(range)
     }
 
     /// Stops waiting for the answers to such forwarded requests. The outcome of a write is then
@@ -236,7 +194,7 @@ impl Context {
         let response = Response::from(outcome).that_travels();
         match reply {
             ReplyTo::Local(_) | ReplyTo::Nobody => {}
-            ReplyTo::Legacy { conn, number } => self.peers.legacy.reply(conn, number, &response),
+            ReplyTo::Legacy { conn, number } => self.net.legacy.reply(conn, number, &response),
             ReplyTo::Client { conn, request } => {
                 let response = response.as_wire(&self.options.addresses);
                 encoded(response.encode_from(leader, from, group, request, self.out.client(conn)));
@@ -244,7 +202,7 @@ impl Context {
             ReplyTo::Peer { node, boot, request, incarnation } => {
                 let route = Route { from, to: node, group, incarnation };
                 // Without this turn's frames: many answers at once are no sign of a slow link.
-                let room = self.quotas.bulk_room.get(&node).copied().unwrap_or(usize::MAX);
+                let room = self.net.bulk_room.get(&node).copied().unwrap_or(usize::MAX);
                 let (limits, bytes) = (&self.options.limits, response.answer_bytes());
                 let lanes = &mut self.requests.answers;
                 let (response, lane) =
@@ -259,7 +217,7 @@ impl Context {
                 };
                 let outcome = response.as_wire(&self.options.addresses);
                 let answer = ForwardResponse { origin_boot: boot, request, outcome };
-                encoded(answer.encode_with_term(&route, term, self.frames.to(node, lane)));
+                encoded(answer.encode_with_term(&route, term, self.net.frames.to(node, lane)));
             }
         }
     }

@@ -10,7 +10,6 @@ use crate::{
     context::Context,
     groups::Groups,
     locate::Searches,
-    outgoing::encoded,
     requests::{Arrivals, RequestHandler},
     shutdown::Shutdown,
     slot::Phase,
@@ -77,7 +76,7 @@ impl FrameHandler<'_> {
             MessageType::ForwardResponse => self.forward_response(&header, &frame, local),
             MessageType::Comparison => Comparison::decode(&header, &frame.body)
                 .map(|(_, it)| self.comparisons.on_message(self.ctx, self.groups, local, peer, it)),
-            _ if self.ctx.peers.held.contains_key(&header.group) => Ok(()),
+            _ if self.ctx.net.held.contains_key(&header.group) => Ok(()),
             _ => self.group_frame(peer, &header, &frame, local),
         };
         if let Err(error) = decoded {
@@ -119,12 +118,11 @@ impl FrameHandler<'_> {
     fn say_if_failed(&mut self, peer: NodeId, header: &ExtendedHeader, local: Local) {
         if let Some(slot) = self.groups.slot_at(local)
             && matches!(slot.phase, Phase::Failed(_))
-            && self.ctx.peers.links.contains(&peer)
         {
             let (from, incarnation) = (self.ctx.options.node, slot.key.incarnation);
             let route = Route { from, to: peer, group: header.group, incarnation };
             let answer = NotTaken { refused: header.message_type, index: header.index };
-            encoded(answer.encode_busy(&route, self.ctx.frames.to(peer, Lane::Control)));
+            self.ctx.net.send(peer, Lane::Control, |out| answer.encode_busy(&route, out));
         }
     }
 
@@ -144,11 +142,9 @@ impl FrameHandler<'_> {
             Unroutable::WrongIncarnation { .. } => self.ctx.reports.counters.wrong_incarnation += 1,
         }
         self.announcements.tell_if_superseded(self.ctx, peer, group, incarnation);
-        if self.ctx.peers.links.contains(&peer) {
-            let route = Route { from: self.ctx.options.node, to: peer, group, incarnation };
-            let answer = NotTaken { refused: header.message_type, index: header.index };
-            encoded(answer.encode_no_such_group(&route, self.ctx.frames.to(peer, Lane::Control)));
-        }
+        let route = Route { from: self.ctx.options.node, to: peer, group, incarnation };
+        let answer = NotTaken { refused: header.message_type, index: header.index };
+        self.ctx.net.send(peer, Lane::Control, |out| answer.encode_no_such_group(&route, out));
     }
 
     fn not_taken(&mut self, peer: NodeId, header: &ExtendedHeader, body: &[u8]) {

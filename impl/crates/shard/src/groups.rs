@@ -43,9 +43,9 @@ impl Groups {
         let refused = registered.err();
         ctx.records.dispatched(|| Dispatched::Register { group, incarnation, refused });
         registered?;
-        ctx.peers.legacy.opened(group, open.record.generation);
+        ctx.net.legacy.opened(group, open.record.generation);
         if open.record.protocol.liars(open.record.members.len()) > 0 {
-            ctx.peers.may_lie.extend(&open.record.members);
+            ctx.net.may_lie.extend(&open.record.members);
         }
         let place = local.0 as usize;
         if self.slots.len() <= place {
@@ -62,9 +62,9 @@ impl Groups {
     pub(crate) fn remove(&mut self, ctx: &mut Context, group: GroupId) {
         let Ok((incarnation, local)) = self.registry.deregister(group) else { return };
         self.registry.bury(group, incarnation);
-        ctx.peers.held.remove(&group);
+        ctx.net.held.remove(&group);
         ctx.records.dispatched(|| Dispatched::Remove { group, incarnation });
-        ctx.peers.legacy.follow(group, None);
+        ctx.net.legacy.follow(group, None);
         if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
             slot.remove(ctx);
         }
@@ -151,7 +151,7 @@ impl Groups {
     /// Group 0 as version 0 means it: its first incarnation.
     pub(crate) fn legacy_group(&mut self, ctx: &Context) -> Option<Local> {
         let local = self.registry.route_any(GroupId::DEFAULT, ctx.now.0).ok().copied();
-        local.filter(|_| ctx.peers.legacy.can_carry(GroupId::DEFAULT))
+        local.filter(|_| ctx.net.legacy.can_carry(GroupId::DEFAULT))
     }
 
     /// Runs `act` on a running group, and stops the group if an invariant broke meanwhile.
@@ -187,7 +187,7 @@ impl Groups {
         let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
         let group = slot.record.group;
         let Some(running) = slot.running() else {
-            return ctx.peers.legacy.follow(group, None);
+            return ctx.net.legacy.follow(group, None);
         };
         act(running, ctx);
         slot.wake_if_moved(ctx);
@@ -195,7 +195,7 @@ impl Groups {
         self.activities.update(local, || running.member().activity(ctx));
         let broken = running.member_mut().broken();
         let replica = running.raft().filter(|_| broken.is_none());
-        ctx.peers.legacy.follow(group, replica.map(|replica| &replica.core.state));
+        ctx.net.legacy.follow(group, replica.map(|replica| &replica.core.state));
         if let Some(reason) = broken {
             slot.fail(ctx, reason);
         }
@@ -257,7 +257,7 @@ impl Groups {
 
     /// Calls the groups whose turn has come.
     pub(crate) fn run_transfers(&mut self, ctx: &mut Context) {
-        while let Some(id @ Id { peer, local }) = ctx.next_transfer() {
+        while let Some(id @ Id { peer, local }) = ctx.transfers.next(&ctx.options, &ctx.net) {
             let size = self.slot_at(local).and_then(|slot| Some(slot.size.as_ref()?.bytes()));
             ctx.transfers.estimate(id, size);
             self.with(ctx, local, |member, ctx| member.resume_transfer(ctx, peer));

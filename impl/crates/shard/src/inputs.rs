@@ -20,19 +20,19 @@ impl Shard {
             }
             Input::Linked(linked) => {
                 // What the peer sent on the connection before this one may be lost.
-                self.ctx.peers.nodes.liveness.doubt(linked.peer);
+                self.ctx.net.nodes.liveness.doubt(linked.peer);
                 self.ctx.leadership.priorities.linked.insert(linked.peer, self.ctx.now);
                 // A handshake that this node began with the peer's previous boot can complete late.
                 // The peer's messages arrive on the connections that it opens, so those always count.
-                let boots = &mut self.ctx.peers.boots;
+                let boots = &mut self.ctx.net.boots;
                 if !linked.dialled || linked.boot > boots.get(&linked.peer).copied() {
                     boots.extend(linked.boot.map(|boot| (linked.peer, boot)));
                 }
                 self.ctx.records.linked(linked);
             }
             Input::PeerUp(peer) => {
-                self.ctx.peers.links.insert(peer);
-                self.ctx.peers.nodes.liveness.doubt(peer);
+                self.ctx.net.links.insert(peer);
+                self.ctx.net.nodes.liveness.doubt(peer);
                 self.announcements.announce(&mut self.ctx, peer);
                 let leads = self.reports().counts().leading > 0;
                 self.ctx.leadership.targets.up(self.ctx.now, peer, leads);
@@ -40,9 +40,9 @@ impl Shard {
                     .for_each_awake(&mut self.ctx, |replica, ctx| replica.reachable(ctx, peer));
             }
             Input::PeerDown(peer) => {
-                self.ctx.peers.links.remove(&peer);
+                self.ctx.net.links.remove(&peer);
                 self.ctx.leadership.targets.down(peer);
-                self.ctx.peers.clocks.forget(peer);
+                self.ctx.net.clocks.forget(peer);
                 self.groups.peer_down(&mut self.ctx, peer);
             }
             Input::AnswersLost(peer) => self.ctx.abandon_forwarded(|asked| asked.to == peer),
@@ -52,11 +52,11 @@ impl Shard {
                 self.ctx.abandon_forwarded(|asked| asked.to == peer && asked.lane == Lane::Bulk);
             }
             Input::LegacyUp { peer, conn } => {
-                self.ctx.peers.nodes.liveness.doubt(peer);
-                self.ctx.peers.legacy.up(self.ctx.now, self.ctx.options.node, peer, conn)
+                self.ctx.net.nodes.liveness.doubt(peer);
+                self.ctx.net.legacy.up(self.ctx.now, self.ctx.options.node, peer, conn)
             }
             Input::LegacyDown { peer, conn } => {
-                if self.ctx.peers.legacy.down(peer, conn) {
+                if self.ctx.net.legacy.down(peer, conn) {
                     self.groups.peer_down(&mut self.ctx, peer);
                 }
             }
@@ -70,7 +70,7 @@ impl Shard {
             }
             Input::Gone(conn) => {
                 self.ctx.requests.certified.gone(conn);
-                self.ctx.peers.legacy.gone(conn)
+                self.ctx.net.legacy.gone(conn)
             }
             Input::Durable(all) => all.into_iter().for_each(|one| self.completions().durable(one)),
             Input::Done(done) => done.into_iter().for_each(|done| self.completions().done(done)),

@@ -197,7 +197,7 @@ impl Intake {
         }
         let clock = self.classifier.clock.filter(|_| is_write)?;
         if self.classifier.keeps_journal {
-            let is_dated = ctx.peers.clocks.dates_journals && !self.is_renewal(request);
+            let is_dated = ctx.net.clocks.dates_journals && !self.is_renewal(request);
             return (is_dated && !self.date_journal(ctx, time))
                 .then_some(Rejection::NotLeader { leader: None });
         }
@@ -218,7 +218,7 @@ impl Intake {
         ctx: &mut Context,
         time: impl FnOnce(&Context) -> Option<u64>,
     ) -> bool {
-        let is_on = self.classifier.keeps_journal && ctx.peers.clocks.dates_journals;
+        let is_on = self.classifier.keeps_journal && ctx.net.clocks.dates_journals;
         let clock = self.classifier.clock.filter(|_| is_on);
         let Some((clock, time)) = clock.and_then(|it| Some((it, time(ctx)?))) else { return false };
         if self.time.replace(time) != Some(time) {

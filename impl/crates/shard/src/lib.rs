@@ -191,9 +191,9 @@ impl Shard {
         self.announcements.poll(&mut self.ctx);
         self.shutdown.poll(&mut self.ctx, &mut self.groups);
         self.checkpoint.poll(&mut self.ctx, &self.log_budget);
-        self.ctx.peers.legacy.flush(self.ctx.options.node, &mut self.ctx.out);
+        self.ctx.net.legacy.flush(self.ctx.options.node, &mut self.ctx.out);
         self.ctx.disk.time_a_write(self.ctx.now, &self.ctx.out.submissions);
-        self.ctx.out.peers = self.ctx.frames.take();
+        self.ctx.out.peers = self.ctx.net.frames.take();
         self.ctx.out.trace = self.ctx.records.take();
         std::mem::take(&mut self.ctx.out)
     }

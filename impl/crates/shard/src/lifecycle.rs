@@ -63,12 +63,12 @@ impl Shard {
     /// Keeps a replica from campaigning and from receiving its protocol's messages. Its status
     /// shows `reason`. This must come before the group is opened.
     pub fn hold_replica(&mut self, group: GroupId, reason: String) {
-        self.ctx.peers.held.insert(group, reason);
+        self.ctx.net.held.insert(group, reason);
     }
 
     /// Lets a held replica take part.
     pub fn release_replica(&mut self, now: Millis, group: GroupId) {
-        self.ctx.peers.held.remove(&group);
+        self.ctx.net.held.remove(&group);
         if self.groups.slot(group).is_some_and(|it| it.record.members.len() == 1) {
             self.start_first_election(now, group);
         }

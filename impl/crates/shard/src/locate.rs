@@ -126,12 +126,12 @@ impl Locator<'_> {
     /// The nodes that a group needs, does not reach, and may learn the address of.
     fn missing(&self, group: Local) -> Vec<NodeId> {
         let is_unreached =
-            |node: &NodeId| *node != self.ctx.options.node && !self.ctx.peers.links.contains(node);
+            |node: &NodeId| *node != self.ctx.options.node && !self.ctx.net.links.contains(node);
         match self.groups.running_at(group) {
             Some(Running::Raft(replica)) => replica.membership.needed(&replica.core, |it| {
                 is_unreached(it)
                     && self.address_version(*it).is_none()
-                    && !self.ctx.peers.may_lie.contains(it)
+                    && !self.ctx.net.may_lie.contains(it)
             }),
             Some(pbft) => pbft.member().others().into_iter().filter(is_unreached).collect(),
             None => Vec::new(),
@@ -148,7 +148,7 @@ impl Locator<'_> {
     fn ask_members(&mut self, group: Local, request: Locate) -> bool {
         let mut others =
             self.groups.running_at(group).map(|it| it.member().others()).unwrap_or_default();
-        others.retain(|to| *to != request.caller && self.ctx.peers.links.contains(to));
+        others.retain(|to| *to != request.caller && self.ctx.net.links.contains(to));
         others.iter().for_each(|to| self.send_in(group, *to, &Members::Locate(request)));
         !others.is_empty()
     }
@@ -157,7 +157,7 @@ impl Locator<'_> {
         if let Some(slot) = self.groups.slot_at(group) {
             let (group, incarnation) = (slot.record.group, slot.key.incarnation);
             let route = Route { from: self.ctx.options.node, to, group, incarnation };
-            self.ctx.send_members(&route, message);
+            self.ctx.net.send_members(&route, message);
         }
     }
 }

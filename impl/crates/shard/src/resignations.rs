@@ -34,7 +34,7 @@ impl Resignations {
                 && groups.is_current(local, incarnation)
         });
         let (space, now) = (&ctx.space, ctx.now);
-        space.report_if_full(ctx.options.node, &ctx.peers.links, &mut ctx.frames);
+        space.report_if_full(&mut ctx.net);
         let is_full = space.room() == Room::Full && space.is_short_for(now, FULL_MS);
         if ctx.disk.is_slow() || is_full {
             self.resign_some(ctx, groups);

@@ -14,7 +14,7 @@ impl Shard {
     /// So many bytes of bulk data go to this peer with the next turn; the rest waits in the log.
     /// Without this call it is not bounded.
     pub fn set_bulk_room(&mut self, peer: NodeId, bytes: usize) {
-        self.ctx.quotas.bulk_room.insert(peer, bytes);
+        self.ctx.net.bulk_room.insert(peer, bytes);
     }
 
     /// From now on outputs report what groups have applied.
@@ -63,13 +63,13 @@ impl Shard {
 
     /// Whether tenants' logs get the time. All their members must understand that command.
     pub const fn date_journals(&mut self, is_on: bool) {
-        self.ctx.peers.clocks.dates_journals = is_on;
+        self.ctx.net.clocks.dates_journals = is_on;
     }
 
     /// Passes in the machine's clocks, before a turn. Groups that keep a time, as contract groups
     /// do, need it to accept writes.
     pub fn set_wall_clock(&mut self, now: Millis, reading: Reading) {
-        self.ctx.peers.clocks.set_own(self.ctx.options.node, now, reading);
+        self.ctx.net.clocks.set_own(self.ctx.options.node, now, reading);
     }
 
     /// Names the replicas that may have gone back in time, before they are opened.
@@ -95,7 +95,7 @@ impl Shard {
 
     /// Which data folder a node has. Those who are invited to a group of it are told.
     pub fn set_store(&mut self, node: NodeId, store: StoreId) {
-        self.ctx.peers.stores.insert(node, store);
+        self.ctx.net.stores.insert(node, store);
     }
 
     /// These addresses go to all peers that are connected, and to each one that connects.

@@ -85,7 +85,7 @@ impl Shutdown {
         if let Phase::No = self.phase {
             // Without other nodes nobody can be told to ask them.
             let is_unused =
-                ctx.peers.links.is_empty() || now.since(self.clients.asked_at) >= UNUSED_MS;
+                ctx.net.links.is_empty() || now.since(self.clients.asked_at) >= UNUSED_MS;
             self.clients.polls = if is_unused { SILENT_POLLS } else { 0 };
             let until = now.plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
             let passed = BTreeSet::new();

@@ -300,7 +300,7 @@ impl Slot {
         ctx.reports.counters.wakes += u64::from(std::mem::take(&mut self.sleep).is_asleep());
         ctx.sleepers.awake.remove(&self.key.local);
         // Other members may sleep, and would not miss this one (I-Q1).
-        ctx.peers.nodes.liveness.withdraw();
+        ctx.net.nodes.liveness.withdraw();
     }
 
     /// Whether this node only keeps the data of a group that it was taken out of.

@@ -1,20 +1,13 @@
 //! Free space on the disk of this node and, as far as they report it, of its peers.
 
-use crate::{
-    options::ShardOptions,
-    outgoing::{Outgoing, encoded},
-    timers::Millis,
-};
+use crate::{context::Network, options::ShardOptions, timers::Millis};
 use roadstead_base::settings::Limits;
 use roadstead_spec::{
-    GroupId, Incarnation, NodeId,
-    wire::{
-        Lane,
-        body::{NoSpace, Route},
-    },
+    NodeId,
+    wire::{Lane, body::NoSpace},
 };
 use roadstead_store::space::Room;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// A peer's report holds for so many heartbeats; the peer repeats it at each.
 const REPORT_HEARTBEATS: u64 = 5;
@@ -83,17 +76,11 @@ impl Space {
     }
 
     /// Once per tick, and for no group: PBFT backups do not report it, and may sleep.
-    pub(crate) fn report_if_full(
-        &self,
-        from: NodeId,
-        links: &BTreeSet<NodeId>,
-        frames: &mut Outgoing,
-    ) {
-        let (group, incarnation) = (GroupId::DEFAULT, Incarnation(0));
-        for &to in links {
-            if self.room == Room::Full {
-                let route = Route { from, to, group, incarnation };
-                encoded(NoSpace { appends: false }.encode(&route, frames.to(to, Lane::Control)));
+    pub(crate) fn report_if_full(&self, net: &mut Network) {
+        if self.room == Room::Full {
+            for to in net.links.clone() {
+                let route = net.route(to);
+                net.send(to, Lane::Control, |out| NoSpace { appends: false }.encode(&route, out));
             }
         }
     }

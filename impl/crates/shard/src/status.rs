@@ -161,7 +161,7 @@ impl<'a> Reporter<'a> {
         let slot = self.groups.slot(group).ok_or(NotChanged::NotHere)?;
         match &slot.phase {
             Phase::Running(Running::Raft(replica)) => {
-                replica.alone(&self.ctx.peers, &slot.record, command)
+                replica.alone(&self.ctx.net, &slot.record, command)
             }
             Phase::Running(Running::Pbft(_)) => Err(NotChanged::Fixed),
             _ => Err(NotChanged::NotHere),
@@ -170,7 +170,7 @@ impl<'a> Reporter<'a> {
 
     /// Whether a replica is [held](crate::Shard::hold_replica).
     pub fn is_held(self, group: GroupId) -> bool {
-        self.ctx.peers.held.contains_key(&group)
+        self.ctx.net.held.contains_key(&group)
     }
 
     /// Whether a group has stopped here because another incarnation of it has begun.
@@ -211,12 +211,12 @@ impl<'a> Reporter<'a> {
 
     /// Whether frames can be sent to a peer.
     pub fn is_connected_to(self, peer: NodeId) -> bool {
-        self.ctx.peers.links.contains(&peer)
+        self.ctx.net.links.contains(&peer)
     }
 
     /// Whether a request can be relayed to some peer. That comes later than its connection.
     pub fn can_relay(self) -> bool {
-        !self.ctx.peers.links.is_empty()
+        !self.ctx.net.links.is_empty()
     }
 
     /// The last two groups that had something to do, if that is not long ago.
@@ -227,7 +227,7 @@ impl<'a> Reporter<'a> {
 
     /// Counters since the start.
     pub fn counters(self) -> Counters {
-        self.ctx.reports.counters
+        Counters { messages_sent: self.ctx.net.messages_sent, ..self.ctx.reports.counters }
     }
 
     /// How long requests took since the start.
@@ -280,7 +280,7 @@ impl<'a> Reporter<'a> {
             Phase::Running(running) => running.member().fill(&mut status, self.ctx),
         }
         if status.unavailable.is_none() {
-            status.unavailable = self.ctx.peers.held.get(&slot.record.group).cloned();
+            status.unavailable = self.ctx.net.held.get(&slot.record.group).cloned();
         }
         if let Some(closure) = slot.closure
             && status.state == GroupState::Running

@@ -24,11 +24,11 @@ impl Ticks {
     pub(crate) fn begin(&mut self, ctx: &mut Context) {
         let due = std::mem::replace(&mut self.next, ctx.now.plus(ctx.heartbeat_ms()));
         ctx.leadership.pace.tick(ctx.now, due, self.leading, &ctx.options.timers);
-        ctx.tick_transfers();
+        ctx.transfers.tick(ctx.now, &ctx.options, &ctx.net);
         if ctx.transfers.are_many() {
             ctx.leadership.pace.beat_seldom(&ctx.options.timers);
         }
-        ctx.beat();
+        ctx.net.beat(ctx.shortest_wait() / ctx.heartbeat_ms(), ctx.clock_of(ctx.options.node));
     }
 
     /// Returns the groups that got this tick, and whether one of them wants a checkpoint.

@@ -1,9 +1,8 @@
 //! The memory, disk and network budgets that all groups of a shard share.
 
 use crate::{growth::Growth, large::LargeWrites, transfers::retention::Budget};
-use roadstead_spec::NodeId;
 use roadstead_store::Backlog;
-use std::{collections::BTreeMap, num::NonZero};
+use std::num::NonZero;
 
 #[derive(Default)]
 pub(crate) struct Quotas {
@@ -13,8 +12,6 @@ pub(crate) struct Quotas {
     pub(crate) tail_bytes: usize,
     /// How much waits for the storage thread.
     pub(crate) backlog: Backlog,
-    /// Bytes of bulk data that go to a peer with this turn.
-    pub(crate) bulk_room: BTreeMap<NodeId, usize>,
     /// Of copies to learners.
     pub(crate) bandwidth: Bandwidth,
     pub(crate) retention: Budget,

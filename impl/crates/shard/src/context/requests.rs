@@ -61,7 +61,7 @@ impl Context {
         request: &Request,
         floor: Index,
     ) -> Result<(), Rejection> {
-        if !self.peers.links.contains(&to) {
+        if !self.net.links.contains(&to) {
             return Err(Rejection::NoSuchGroup);
         }
         let operation = match &request.operation {
@@ -72,7 +72,8 @@ impl Context {
                 body::Operation::Query { bytes, consistency: *consistency }
             }
         };
-        let (number, bytes, room) = (self.number(), request.bytes(), self.bulk_room_left(to));
+        let (number, bytes, room) =
+            (self.numbers.next(), request.bytes(), self.net.bulk_room_left(to));
         let (forwarded, limits) = (&self.requests.forwarded, &self.options.limits);
         let lane = forwarded.lane_for(limits, group, bytes, room).or_else(|why| {
             let has_room = is_renewal && forwarded.has_room_for_renewal(limits, group, bytes);
@@ -86,7 +87,7 @@ impl Context {
         let relay =
             Relay { origin_boot: self.options.boot, request: number, timeout_ms, operation };
         let route = Route { from: self.options.node, to, group, incarnation: Relay::INCARNATION };
-        let out = self.frames.to(to, lane);
+        let out = self.net.frames.to(to, lane);
         encoded(match purpose {
             Some(it) => relay.encode_routed(kind, Routing::new(it, incarnation), &route, out),
             None => relay.encode_as(kind, &route, out),
@@ -101,7 +102,7 @@ impl Context {
 
     /// Gives a query to the applier, which runs it behind the applies that came before it.
     pub(crate) fn run_query(&mut self, key: GroupKey, query: PendingQuery) {
-        let id = QueryId(self.number());
+        let id = QueryId(self.numbers.next());
         self.out.job(key, self.requests.queries.begin(id, key.local, query));
     }
 }

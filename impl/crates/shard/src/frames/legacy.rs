@@ -3,7 +3,7 @@
 
 use super::FrameHandler;
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     raft::records::received,
 };
 use roadstead_base::{
@@ -33,8 +33,7 @@ impl FrameHandler<'_> {
     pub(crate) fn legacy_answers(&mut self, peer: NodeId, conn: ConnId, frames: &[Frame]) {
         let local = self.groups.legacy_group(self.ctx);
         for frame in frames {
-            let (asked, is_outdated) = match self.ctx.peers.legacy.asked(peer, conn, &frame.header)
-            {
+            let (asked, is_outdated) = match self.ctx.net.legacy.asked(peer, conn, &frame.header) {
                 None => return,
                 Some(Err(reason)) => return self.legacy_give_up(peer, reason),
                 Some(Ok(asked)) => asked,
@@ -85,18 +84,18 @@ impl FrameHandler<'_> {
     /// Closes our connection to `peer`, which contradicts itself or does not answer. The port logs
     /// the reason.
     fn legacy_give_up(&mut self, peer: NodeId, reason: CloseReason) {
-        self.ctx.peers.legacy.give_up(&mut self.ctx.out, peer, reason);
+        self.ctx.net.legacy.give_up(&mut self.ctx.out, peer, reason);
         self.groups.peer_down(self.ctx, peer);
     }
 
     /// Once per heartbeat interval: requests that got no answer, and pieces of snapshots that are
     /// still being staged.
     pub(crate) fn legacy_tick(&mut self) {
-        if self.ctx.peers.legacy.is_idle() {
+        if self.ctx.net.legacy.is_idle() {
             return;
         }
         let election = self.ctx.election_ms();
-        let Context { peers: PeerNodes { legacy, .. }, out, now, .. } = &mut *self.ctx;
+        let Context { net: Network { legacy, .. }, out, now, .. } = &mut *self.ctx;
         let silent = legacy.overdue(*now, ELECTION_TIMEOUTS_MAX * election, out);
         legacy.ask_again_for_chunks(*now, election);
         for peer in silent {

@@ -21,7 +21,7 @@ impl FrameHandler<'_> {
         match Members::decode(header, body) {
             Err(_) => self.ctx.reports.counters.malformed += 1,
             // An honest peer may have them from a liar.
-            Ok((_, Members::Addresses(_))) if !self.ctx.peers.may_lie.is_empty() => {}
+            Ok((_, Members::Addresses(_))) if !self.ctx.net.may_lie.is_empty() => {}
             Ok((_, Members::Addresses(mut all))) => {
                 all.retain(|(node, _)| !self.may_join_with(*node));
                 self.ctx.out.lifecycle.push(Lifecycle::Addresses(all))
@@ -29,15 +29,14 @@ impl FrameHandler<'_> {
             Ok((_, Members::Stores(mut stores))) => {
                 stores.retain(|(node, _)| !self.may_join_with(*node));
                 let has_news =
-                    stores.iter().any(|(node, _)| !self.ctx.peers.stores.contains_key(node));
-                if has_news
-                    && (!self.ctx.peers.may_lie.contains(&from) || self.is_raft_member(from))
+                    stores.iter().any(|(node, _)| !self.ctx.net.stores.contains_key(node));
+                if has_news && (!self.ctx.net.may_lie.contains(&from) || self.is_raft_member(from))
                 {
                     self.ctx.out.lifecycle.push(Lifecycle::Stores(stores));
                 }
             }
             Ok((_, Members::Reach(report))) => {
-                self.ctx.peers.nodes.topology.reach.receive(from, &report)
+                self.ctx.net.nodes.topology.reach.receive(from, &report)
             }
             Ok((incarnation, Members::Invite(invitation))) => {
                 self.ctx.out.lifecycle.push(Lifecycle::Invited(group, incarnation, invitation));

@@ -50,8 +50,8 @@ impl Groups {
             ctx.reports.counters.malformed += 1;
             return;
         };
-        ctx.peers.nodes.hear(from, epoch);
-        ctx.peers.clocks.report(from, clock, ctx.now);
+        ctx.net.nodes.hear(from, epoch);
+        ctx.net.clocks.report(from, clock, ctx.now);
         let Some(message) = message else { return };
         if let Ok(&local) = self.registry.route(header.group, incarnation, ctx.now.0) {
             ctx.reports.counters.frames_received += 1;
@@ -71,7 +71,7 @@ impl Groups {
     /// Once per tick: wakes the groups that news of the nodes concerns. A sweep goes on where it is
     /// when more news comes, so that a peer that flaps keeps no group waiting.
     pub(crate) fn sweep_sleepers(&mut self, ctx: &mut Context) {
-        let version = ctx.peers.nodes.liveness.version();
+        let version = ctx.net.nodes.liveness.version();
         if std::mem::replace(&mut ctx.sleepers.version, version) != version {
             self.check_all_sleepers(ctx);
         }

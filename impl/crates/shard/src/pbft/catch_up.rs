@@ -15,7 +15,7 @@ use super::{
     step::{NO_PAYLOAD, Payload},
 };
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     signing::{
         batch::{BATCH_ENTRIES_MAX, bytes_of, is_without_commands, link},
         signer::Statement,
@@ -207,20 +207,20 @@ impl CatchUp {
         let is_small = wanted.is_some_and(|it| is_without_commands(core.committed(), it.index));
         // Too few members could sign a segment, and a state will replace the entries anyway.
         let is_futile = lacking > 0
-            && peers.holding(&ctx.peers, core.committed().next()) < core.weak_quorum()
+            && peers.holding(&ctx.net, core.committed().next()) < core.weak_quorum()
             && (wanted.is_none() || !state.is_idle());
         self.by_segments &= !is_futile;
         if (wanted.is_none() && !self.by_segments)
             || is_futile
             || (ctx.space.room() == Room::Full && !is_small)
-            || (lacking > 0 && peers.have_discarded(&ctx.peers, core))
+            || (lacking > 0 && peers.have_discarded(&ctx.net, core))
         {
             self.timeouts = 0;
             return ctx.transfers.end(id);
         }
-        let margin = laggards.margin(&ctx.peers, core, core.state.id);
+        let margin = laggards.margin(&ctx.net, core, core.state.id);
         ctx.transfers.follow_log(ctx.now, id, margin, lacking);
-        if ctx.may_transfer(id) {
+        if ctx.transfers.may_send(&ctx.options, &ctx.net, id) {
             self.send_fetch(ctx, core, wanted);
         }
     }
@@ -261,7 +261,7 @@ impl CatchUp {
     }
 
     fn send_fetch(&mut self, ctx: &mut Context, core: &Core, wanted: Option<Position>) {
-        let Some(source) = self.sources.choose(&ctx.peers, core) else { return };
+        let Some(source) = self.sources.choose(&ctx.net, core) else { return };
         let fetch = Fetch { after: core.committed(), wanted, signature_only: false };
         let received = Payload { after: fetch.after, ..NO_PAYLOAD };
         let (since, proof) = (ctx.now, self.target.fetch::<Paper>(wanted));
@@ -288,11 +288,11 @@ impl CatchUp {
     }
 
     /// Whether the next entry is in too few logs to be verified, so that only a state can help.
-    pub(super) fn needs_state(&self, nodes: &PeerNodes, core: &Core, peers: &Peers) -> bool {
+    pub(super) fn needs_state(&self, net: &Network, core: &Core, peers: &Peers) -> bool {
         let next = core.committed().next();
         peers.committed(core) >= next
             && !self.is_receiving()
-            && (peers.holding(nodes, next) < core.weak_quorum() || self.timeouts == TIMEOUTS_MAX)
+            && (peers.holding(net, next) < core.weak_quorum() || self.timeouts == TIMEOUTS_MAX)
     }
 
     /// A reply, perhaps to an earlier fetch.

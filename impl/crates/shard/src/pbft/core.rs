@@ -2,7 +2,7 @@
 //! [`Core::step`] and a [change of the members](super::epochs) change it.
 
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     options::ShardOptions,
     outgoing::encoded,
     signing::{check::Check, signer::Signer},
@@ -120,27 +120,27 @@ impl Core {
     }
 
     /// The other members that are connected.
-    pub(super) fn connected(&self, peers: &PeerNodes) -> impl Iterator<Item = NodeId> {
-        self.others().filter(|it| peers.links.contains(it))
+    pub(super) fn connected(&self, net: &Network) -> impl Iterator<Item = NodeId> {
+        self.others().filter(|it| net.links.contains(it))
     }
 
     /// Sends a small frame to those.
     pub(super) fn multicast_control(&self, ctx: &mut Context, body: &PbftBody<'_>) {
-        let members = Vec::from_iter(self.connected(&ctx.peers));
+        let members = Vec::from_iter(self.connected(&ctx.net));
         members.into_iter().for_each(|to| self.send(ctx, to, Lane::Control, body));
     }
 
     /// Picks one of the connected members, round robin.
-    pub(super) fn nth_connected(&self, nodes: &PeerNodes, nth: usize) -> Option<NodeId> {
-        let connected: Vec<NodeId> = self.others().filter(|it| nodes.links.contains(it)).collect();
+    pub(super) fn nth_connected(&self, net: &Network, nth: usize) -> Option<NodeId> {
+        let connected: Vec<NodeId> = self.others().filter(|it| net.links.contains(it)).collect();
         connected.get(nth % connected.len().max(1)).copied()
     }
 
     /// Sends a frame, or drops it if there is no connection: retransmission covers the loss.
     pub(super) fn send(&self, ctx: &mut Context, to: NodeId, lane: Lane, body: &PbftBody<'_>) {
-        if ctx.peers.links.contains(&to) {
-            ctx.reports.counters.messages_sent += 1;
-            encoded(body.encode(&self.route(to), ctx.frames.to(to, lane)));
+        if ctx.net.links.contains(&to) {
+            ctx.net.messages_sent += 1;
+            encoded(body.encode(&self.route(to), ctx.net.frames.to(to, lane)));
         }
     }
 

@@ -134,7 +134,7 @@ impl Job {
         let (Fetch { after, wanted, .. }, packed) = (self.fetch, pack(entries));
         let reply = Entries { after, wanted, committed, entries: &packed };
         let lane = Lane::of_bytes(packed.len());
-        if lane == Lane::Bulk && ctx.has_bulk_room(self.to) {
+        if lane == Lane::Bulk && ctx.net.has_bulk_room(self.to) {
             // An empty reply overtakes the entries, and says that they are on their way.
             let notice = Entries {
                 after: Index(after.0 | NOTICE),

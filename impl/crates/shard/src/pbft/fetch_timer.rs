@@ -5,7 +5,7 @@ use super::{
     catch_up::{PART_BYTES, SEGMENT_BYTES},
     core::Core,
 };
-use crate::{context::Context, timers::Millis};
+use crate::{context::Context, timers::Millis, transfers::is_overdue};
 use roadstead_spec::{NodeId, wire::body::PbftBody};
 
 /// So many bytes of a response extend the timeout by a millisecond.
@@ -61,23 +61,23 @@ impl FetchTimer {
         doublings: u32,
     ) -> bool {
         let earned = self.parts.min(SEGMENT_BYTES / PART_BYTES) as u64;
-        let awaits_pong = !self.has_pong && core.connected(&ctx.peers).any(|it| it == source);
-        (self.is_announced || awaits_pong) && !ctx.is_overdue(self.since, earned, doublings)
+        let awaits_pong = !self.has_pong && core.connected(&ctx.net).any(|it| it == source);
+        (self.is_announced || awaits_pong) && !is_overdue(ctx, self.since, earned, doublings)
     }
 
     /// Whether no member's pong gets through, so that another source would fare no better. A faulty
     /// source cannot bring this about: f + 1 members include a correct one.
     pub(super) fn is_congested(&self, ctx: &Context, core: &Core, doublings: u32) -> bool {
         !self.has_any_pong
-            && core.connected(&ctx.peers).count() >= core.weak_quorum()
-            && !ctx.is_overdue(self.since, 0, doublings)
+            && core.connected(&ctx.net).count() >= core.weak_quorum()
+            && !is_overdue(ctx, self.since, 0, doublings)
     }
 
     /// Finds out whether a response is lost or delayed.
     pub(super) fn ping_if_due(&mut self, ctx: &mut Context, core: &Core) {
         let is_due = self.ping.is_none_or(|(_, at)| ctx.now.since(at) >= ctx.election_ms() / 2);
         if is_due && !self.has_pong && !(self.is_announced && self.has_any_pong) {
-            let number = self.ping.map_or_else(|| ctx.number(), |(number, _)| number);
+            let number = self.ping.map_or_else(|| ctx.numbers.next(), |(number, _)| number);
             self.ping = Some((number, ctx.now));
             core.multicast_control(ctx, &PbftBody::Ping(number));
         }

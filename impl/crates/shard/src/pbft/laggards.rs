@@ -5,7 +5,7 @@
 
 use super::{Replica, core::Core, peers::Peers};
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     timers::Millis,
     transfers::{Id, Margin, grace_ms},
 };
@@ -60,12 +60,12 @@ impl Laggards {
         }
     }
 
-    pub(super) fn margin(&self, nodes: &PeerNodes, core: &Core, of: NodeId) -> Margin {
+    pub(super) fn margin(&self, net: &Network, core: &Core, of: NodeId) -> Margin {
         let members = core.params.members();
         if !members.contains(of) {
             return Margin::LEARNER;
         }
-        let keeps_up = |node| nodes.links.contains(&node) && !self.all.contains_key(&node);
+        let keeps_up = |node| net.links.contains(&node) && !self.all.contains_key(&node);
         let healthy =
             members.iter().filter(|it| *it != of && (*it == core.state.id || keeps_up(*it)));
         Margin::new(healthy.count(), core.quorum())
@@ -74,14 +74,14 @@ impl Laggards {
     /// Whether the log of `member` is far behind, and the others are a quorum.
     pub(super) fn is_dispensable(
         &self,
-        nodes: &PeerNodes,
+        net: &Network,
         core: &Core,
         peers: &Peers,
         member: NodeId,
     ) -> bool {
         self.all.contains_key(&member)
             && peers.standings.get(&member).is_some_and(|it| it.last < self.settled)
-            && self.margin(nodes, core, member).has_quorum()
+            && self.margin(net, core, member).has_quorum()
     }
 }
 
@@ -94,11 +94,8 @@ impl Replica {
         }
         let nodes = || core.others().chain(core.learners.iter().copied());
         laggards.all.retain(|node, it| {
-            let grace = grace_ms(
-                ctx.election_ms(),
-                ctx.peers.links.contains(node),
-                it.heard.since(it.since),
-            );
+            let grace =
+                grace_ms(ctx.election_ms(), ctx.net.links.contains(node), it.heard.since(it.since));
             ctx.now.since(it.heard) < grace && nodes().any(|it| it == *node)
         });
         let needs = |it: &Laggard| it.committed.max(it.checkpoint);
@@ -109,7 +106,7 @@ impl Replica {
             if epoch.state_sender.serves(node) {
                 ctx.transfers
                     .set_log_bytes(id(core, node), after.map(|it| log.size.bytes_after(it)));
-            } else if fetches && core.leads() && ctx.peers.links.contains(&node) {
+            } else if fetches && core.leads() && ctx.net.links.contains(&node) {
                 let bytes = after.map(|it| log.size.bytes_after(it));
                 ctx.transfers.observe_log(ctx.now, id(core, node), bytes);
             } else {

@@ -58,7 +58,7 @@ impl Replica {
 impl Transferring<'_> {
     fn check(&self, ctx: &Context, to: NodeId) -> Result<(), NotPassedOn> {
         let Self { core, peers, .. } = self;
-        let is_away = |it: &NodeId| !ctx.peers.links.contains(it) || peers.absent.contains(it);
+        let is_away = |it: &NodeId| !ctx.net.links.contains(it) || peers.absent.contains(it);
         let has_quorum = core.others().filter(|it| !is_away(it)).count() + 1 >= core.quorum();
         let is_ready = core.votes()
             && self.log.is_open()

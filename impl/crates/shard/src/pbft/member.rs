@@ -3,7 +3,7 @@
 use super::{Replica, apply, evidence::equivocation, state_transfer::Snapshot, step::NO_PAYLOAD};
 use crate::{
     condition::{Condition, Trouble},
-    context::{Context, PeerNodes, Requests},
+    context::{Context, Network, Requests},
     halt::Halt,
     intake::{Intake, STOPPED, machine_request},
     io::{LogRead, Operation, Origin, ReadFor, ReplyTo, Request},
@@ -216,7 +216,7 @@ impl Member for Replica {
 
         let needs_state = !self.is_removed()
             && self.epoch.timer.is_stalled()
-            && self.epoch.catch_up.needs_state(&ctx.peers, core, &self.peers);
+            && self.epoch.catch_up.needs_state(&ctx.net, core, &self.peers);
         self.epoch.state_sender.tick(ctx, core, self.checkpoints.has_digest_pending());
         self.state_receiver.tick(ctx, core, needs_state);
         if self.is_checkpoint_wanted()
@@ -448,7 +448,7 @@ impl Member for Replica {
         let evidence = self.log.record.evidence.iter();
         status.equivocations =
             evidence.filter_map(|it| equivocation(core, &self.membership, it)).collect();
-        let leaderless = || self.unavailable(&ctx.peers).map(|why| format!("no leader: {why}"));
+        let leaderless = || self.unavailable(&ctx.net).map(|why| format!("no leader: {why}"));
         status.unavailable = self.reconfiguration().without_seat().or_else(leaderless);
     }
 
@@ -516,10 +516,10 @@ impl Replica {
     }
 
     /// Why the group has no leader just now.
-    fn unavailable(&self, peers: &PeerNodes) -> Option<String> {
+    fn unavailable(&self, net: &Network) -> Option<String> {
         let core = &self.core;
         let (quorum, members) = (core.quorum(), core.params.members().len());
-        let is_away = |id: &NodeId| !peers.links.contains(id) || self.peers.absent.contains(id);
+        let is_away = |id: &NodeId| !net.links.contains(id) || self.peers.absent.contains(id);
         let away: Vec<String> = core.others().filter(is_away).map(|id| id.to_string()).collect();
         if core.others().count() + 1 - away.len() < quorum {
             let away = away.join(", ");

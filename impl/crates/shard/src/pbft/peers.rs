@@ -2,7 +2,7 @@
 //! ([`Standing`], PBFT's status message) are not signed.
 
 use super::core::Core;
-use crate::{context::PeerNodes, timers::Millis};
+use crate::{context::Network, timers::Millis};
 use roadstead_spec::{Index, NodeId, wire::body::Standing};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,16 +44,16 @@ impl Peers {
     }
 
     /// How many connected members have this committed entry in their logs.
-    pub(super) fn holding(&self, nodes: &PeerNodes, index: Index) -> usize {
-        let connected = self.standings.iter().filter(|(id, _)| nodes.links.contains(id));
+    pub(super) fn holding(&self, net: &Network, index: Index) -> usize {
+        let connected = self.standings.iter().filter(|(id, _)| net.links.contains(id));
         connected.filter(|(_, it)| (it.first..=it.committed).contains(&index)).count()
     }
 
     /// Whether all connected members have discarded the entry that this one needs next.
-    pub(super) fn have_discarded(&self, nodes: &PeerNodes, core: &Core) -> bool {
+    pub(super) fn have_discarded(&self, net: &Network, core: &Core) -> bool {
         let lacks =
             |node| self.standings.get(&node).is_some_and(|it| it.first > core.committed().next());
-        core.others().filter(|node| nodes.links.contains(node)).all(lacks)
+        core.others().filter(|node| net.links.contains(node)).all(lacks)
     }
 
     /// Whether a member may need entries that the others have discarded, or discard through

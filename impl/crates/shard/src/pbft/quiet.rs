@@ -6,7 +6,7 @@
 
 use super::Replica;
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     lag::Level,
     member::Member,
 };
@@ -18,7 +18,7 @@ pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
     let is_idle = !replica.is_busy()
         && core.votes()
         && replica.epoch.handover.is_idle()
-        && replica.reconfiguration().uninformed(&ctx.peers).is_empty()
+        && replica.reconfiguration().uninformed(&ctx.net).is_empty()
         && replica.apply.applied.index == core.committed()
         && replica.epoch.batcher.queue.is_empty()
         && replica.epoch.timer.is_idle()
@@ -33,18 +33,18 @@ pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
         && (core.state.phase == Phase::Active { resumed: true }
             || checkpoints.requested
             || checkpoints.is_due(ctx, core, log, false));
-    if !is_idle || must_act || !is_agreed(replica, &ctx.peers) {
+    if !is_idle || must_act || !is_agreed(replica, &ctx.net) {
         return None;
     }
     Some(Rest { leader: replica.leader()?, term: core.view(), last: core.committed() })
 }
 
 /// Whether a quorum stands where this member does, and nobody who is connected stands elsewhere.
-fn is_agreed(replica: &Replica, nodes: &PeerNodes) -> bool {
+fn is_agreed(replica: &Replica, net: &Network) -> bool {
     let place = |it: &Standing| (it.view, it.entered, it.committed, it.last);
     let (own, standings) = (place(&replica.standing()), replica.peers.standings.iter());
     let equal = standings.clone().filter(|(_, it)| place(it) == own).count();
-    let differs = |(id, it): (&NodeId, &Standing)| place(it) != own && nodes.links.contains(id);
+    let differs = |(id, it): (&NodeId, &Standing)| place(it) != own && net.links.contains(id);
     equal + 1 >= replica.core.quorum() && !standings.clone().any(differs)
 }
 

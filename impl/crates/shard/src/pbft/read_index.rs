@@ -27,7 +27,7 @@ pub(super) struct Round {
 pub(super) fn is_used(ctx: &Context, core: &Core) -> bool {
     let with_space = core.others().filter(|it| !ctx.space.is_full_at(*it, ctx.now));
     (ctx.space.is_short() || with_space.count() + 1 < core.quorum())
-        && core.connected(&ctx.peers).count() + 1 >= core.quorum()
+        && core.connected(&ctx.net).count() + 1 >= core.quorum()
 }
 
 pub(super) fn respond(ctx: &mut Context, core: &Core, to: NodeId, nonce: [u64; 2]) {
@@ -41,7 +41,7 @@ pub(super) fn respond(ctx: &mut Context, core: &Core, to: NodeId, nonce: [u64; 2
 impl Round {
     fn new(ctx: &mut Context, number: u64) -> Self {
         let id = ReadId { node: ctx.options.node, boot: ctx.options.boot, number };
-        let nonce = [id.boot, ctx.random(0..=u64::MAX)];
+        let nonce = [id.boot, ctx.numbers.random(0..=u64::MAX)];
         Self { id, nonce, sent: None, reports: BTreeMap::new() }
     }
 

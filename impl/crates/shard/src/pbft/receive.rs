@@ -105,7 +105,7 @@ impl Replica {
                 }
             }
             PbftBody::State(StateTransfer::Wanted) => {
-                let margin = self.laggards.margin(&ctx.peers, core, from);
+                let margin = self.laggards.margin(&ctx.net, core, from);
                 self.epoch.state_sender.on_wanted(ctx, core, from, margin);
             }
             PbftBody::State(StateTransfer::Ask { number, sequence }) => {

@@ -137,7 +137,7 @@ impl Sending<'_> {
         entries: &[u8],
     ) {
         // A laggard could not accept a proposal, and needs its bandwidth to catch up.
-        if !self.laggards.is_dispensable(&ctx.peers, self.core, self.peers, to) {
+        if !self.laggards.is_dispensable(&ctx.net, self.core, self.peers, to) {
             let lane = self.sender.lane(self.core, end, entries.len());
             self.core.send(ctx, to, lane, &PbftBody::Signed { signed, entries });
         }
@@ -178,5 +178,5 @@ pub(super) fn forward(ctx: &mut Context, core: &Core, to: NodeId, signed: &Signe
 pub(super) fn retransmit_to(ctx: &Context, core: &Core, bytes: usize) -> Vec<NodeId> {
     let reserved = ctx.options.limits.group_share_of_peer_queue();
     let is_small = Lane::of_bytes(bytes) == Lane::Control;
-    core.others().filter(|to| is_small || ctx.bulk_room_left(*to) > reserved).collect()
+    core.others().filter(|to| is_small || ctx.net.bulk_room_left(*to) > reserved).collect()
 }

@@ -62,8 +62,7 @@ impl Replica {
     /// quorum without it. Returns whether it did.
     pub(crate) fn resign(&mut self, ctx: &mut Context) -> bool {
         let (core, absent) = (&self.core, &self.peers.absent);
-        let backups =
-            core.others().filter(|it| ctx.peers.links.contains(it) && !absent.contains(it));
+        let backups = core.others().filter(|it| ctx.net.links.contains(it) && !absent.contains(it));
         let backups = backups.filter(|it| !ctx.space.is_full_at(*it, ctx.now));
         let resigns = backups.count() >= core.quorum() && core.leads() && core.votes();
         if resigns {

@@ -2,7 +2,7 @@
 //! slow on purpose cannot set the pace.
 
 use super::core::Core;
-use crate::context::PeerNodes;
+use crate::context::Network;
 use roadstead_spec::NodeId;
 use std::collections::BTreeMap;
 
@@ -15,11 +15,11 @@ pub(super) struct Sources {
 }
 
 impl Sources {
-    pub(super) fn choose(&mut self, peers: &PeerNodes, core: &Core) -> Option<NodeId> {
+    pub(super) fn choose(&mut self, net: &Network, core: &Core) -> Option<NodeId> {
         self.turns += 1;
         let turns = self.turns..self.turns + core.params.members().len();
         let ahead = |node: &NodeId| self.ahead.get(node).copied().unwrap_or_default();
-        let chosen = turns.filter_map(|turn| core.nth_connected(peers, turn)).min_by_key(ahead)?;
+        let chosen = turns.filter_map(|turn| core.nth_connected(net, turn)).min_by_key(ahead)?;
         let least = ahead(&chosen);
         self.ahead.values_mut().for_each(|ms| *ms = ms.saturating_sub(least));
         Some(chosen)

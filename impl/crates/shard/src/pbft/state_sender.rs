@@ -7,7 +7,7 @@ use super::{
     state_transfer::{REFUSAL, Snapshot},
 };
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     io::Outputs,
     timers::Millis,
     transfers::{Margin, SILENT_TIMEOUTS, STALLED_TIMEOUTS, Transfers, stream::Stream},
@@ -58,8 +58,8 @@ impl Outgoing {
     }
 
     /// A receiver that has restarted ignores the chunks, which would delay its next transfer.
-    fn is_orphaned(&self, peers: &PeerNodes) -> bool {
-        self.stream.is_some() && peers.boots.get(&self.to).copied() != self.boot
+    fn is_orphaned(&self, net: &Network) -> bool {
+        self.stream.is_some() && net.boots.get(&self.to).copied() != self.boot
     }
 
     fn is_over(&self, ctx: &Context) -> bool {
@@ -182,7 +182,7 @@ impl StateSender {
         };
         it.heard = ctx.now;
         if it.stream.is_none() {
-            it.boot = ctx.peers.boots.get(&from).copied();
+            it.boot = ctx.net.boots.get(&from).copied();
         }
         let stream =
             it.stream.get_or_insert(Stream::new(ctx.now, core.key, from, snapshot.id(core)));
@@ -217,12 +217,12 @@ impl StateSender {
 
     /// Notes whose turn has come, and sends what the window allows.
     pub(super) fn pump(&mut self, ctx: &mut Context, core: &Core) {
-        self.end_if(ctx, core, |it, ctx| it.is_orphaned(&ctx.peers));
+        self.end_if(ctx, core, |it, ctx| it.is_orphaned(&ctx.net));
         for it in &mut self.0 {
             if ctx.transfers.is_admitted(id(core, it.to)) {
                 it.admitted.get_or_insert(ctx.now);
             }
-            while ctx.peers.links.contains(&it.to)
+            while ctx.net.links.contains(&it.to)
                 && let (Some((Snapshot(number), _)), Some(stream)) = (it.snapshot, &mut it.stream)
                 && let Some(chunk) = stream.probe(ctx).or_else(|| stream.next_chunk(ctx))
             {

@@ -8,8 +8,11 @@
 
 use super::{chain::Chain, checkpoints::Proof, core::Core};
 use crate::{
-    context::Context, io::Outputs, signing::signer::Statement, timers::Millis,
-    transfers::stream::PROBE,
+    context::Context,
+    io::Outputs,
+    signing::signer::Statement,
+    timers::Millis,
+    transfers::{is_overdue, stream::PROBE},
 };
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
 use roadstead_base::env::batch_size;
@@ -39,7 +42,7 @@ pub(super) struct Snapshot(pub(super) u64);
 
 impl Snapshot {
     pub(super) fn open(ctx: &mut Context, core: &Core, to: NodeId) -> Self {
-        let snapshot = Self(ctx.options.boot << 32 | ctx.number() & u64::from(u32::MAX));
+        let snapshot = Self(ctx.numbers.transfer(ctx.options.boot));
         let transfer = snapshot.id(core);
         ctx.out.job(
             core.key,
@@ -79,7 +82,7 @@ pub(super) struct StateReceiver {
 #[derive(Debug)]
 struct Incoming {
     transfer: TransferId,
-    /// Its name for the applier; see [`Context::staging_id`].
+    /// Its name for the applier; see [`crate::context::Numbers::staging_id`].
     staging: TransferId,
     proof: Proof,
     hash: Sha256,
@@ -131,7 +134,7 @@ impl StateReceiver {
             it.announce(ctx, core);
         }
         match pulling {
-            Some(it) if ctx.is_overdue(it.heard, 0, self.timeouts) => {
+            Some(it) if is_overdue(ctx, it.heard, 0, self.timeouts) => {
                 self.timeouts = (self.timeouts + 1).min(DOUBLINGS_MAX);
                 self.abort(&mut ctx.out, core);
             }
@@ -146,7 +149,7 @@ impl StateReceiver {
             (self.asked, self.attempts) = (now, self.attempts + 1);
             // Groups begin with different members, to spread the load.
             let nth = self.attempts / ATTEMPTS_PER_MEMBER + core.group.get() as usize;
-            if let Some(to) = core.nth_connected(&ctx.peers, nth) {
+            if let Some(to) = core.nth_connected(&ctx.net, nth) {
                 self.source = Some(to);
                 core.send(ctx, to, Lane::Control, &PbftBody::State(StateTransfer::Wanted));
             }
@@ -174,7 +177,8 @@ impl StateReceiver {
         {
             return;
         }
-        let (staging, entry) = (ctx.staging_id(id.sender), EntryId { term: view, index: at.index });
+        let (staging, entry) =
+            (ctx.numbers.staging_id(id.sender), EntryId { term: view, index: at.index });
         ctx.out.job(core.key, Work::StageBegin { transfer: staging, at: entry });
         // If this transfer fails, the next member is asked.
         self.attempts = (self.attempts + 1).next_multiple_of(ATTEMPTS_PER_MEMBER);

@@ -159,7 +159,7 @@ impl ViewChangeTimer {
         checkpoint: Option<Millis>,
     ) -> bool {
         let (timeout, view_changed) = (ctx.election_ms(), self.view_changed);
-        let is_there = core.primary() == core.state.id || ctx.peers.links.contains(&core.primary());
+        let is_there = core.primary() == core.state.id || ctx.net.links.contains(&core.primary());
         let doublings = if is_there { self.doublings() } else { 0 };
         // The start of a wait, if it has lasted `ms` in this view.
         let lasted = |since: Option<Millis>, ms: u64| {

@@ -3,7 +3,7 @@
 
 use super::{core::Core, histories::Histories, legacy, membership::Membership, space};
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     forwards::{Forwarded, Hop},
     intake::Intake,
     io::{Operation, Origin, ReplyTo, Request},
@@ -50,13 +50,13 @@ impl Admission<'_> {
             .map(Outcome::from))
         .or_else(|| self.histories.disputed_by(core).map(|_| Reason::Disputed.into()))
         .or_else(|| {
-            if is_stale { None } else { legacy::blocks_quorum(&ctx.peers, core).map(Outcome::from) }
+            if is_stale { None } else { legacy::blocks_quorum(&ctx.net, core).map(Outcome::from) }
         });
         if let Some(rejection) = unavailable {
             return intake.reject(ctx, request.reply, rejection);
         }
         let invalid = intake.invalid(ctx, &request);
-        let is_legacy = |member| ctx.peers.legacy.speaks_legacy(member);
+        let is_legacy = |member| ctx.net.legacy.speaks_legacy(member);
         let is_about_itself = is_stale && origin == Origin::Node;
         // A follower with a full disk appends nothing, so it would never reach a read index.
         let is_full = !is_stale && ctx.space.room() == Room::Full && !core.leads();
@@ -73,7 +73,7 @@ impl Admission<'_> {
             Operation::Query { .. }
                 if !is_about_itself
                     && (is_full || self.lag != Level::KeepsUp)
-                    && let Some(leader) = reader(&ctx.peers, core, self.histories) =>
+                    && let Some(leader) = reader(&ctx.net, core, self.histories) =>
             {
                 let floor = intake.floor(&ctx.requests, apply.given);
                 return read_at(ctx, core, leader, &request, floor);
@@ -84,7 +84,7 @@ impl Admission<'_> {
             // A learner never campaigns, so it would keep waiting for a leader that it cannot reach.
             Operation::Query { .. }
                 if !is_about_itself
-                    && is_cut_off(&ctx.peers, core)
+                    && is_cut_off(&ctx.net, core)
                     && !core.config().is_voter(core.state.id)
                     && (!is_stale || ctx.requests.relayed.index(core.group).is_some()) =>
             {
@@ -110,7 +110,7 @@ impl Admission<'_> {
         };
         let rejection = rejection.or_else(|| intake.stamp(ctx, &mut request, time));
         let cannot_catch_up =
-            || ctx.requests.relayed.index(core.group).is_some() && is_cut_off(&ctx.peers, core);
+            || ctx.requests.relayed.index(core.group).is_some() && is_cut_off(&ctx.net, core);
         if is_about_itself && (matches!(self.lag, Level::Behind(_)) || cannot_catch_up()) {
             intake.admit_as_is(ctx, request, rejection);
         } else {
@@ -119,15 +119,13 @@ impl Admission<'_> {
     }
 }
 
-fn is_cut_off(peers: &PeerNodes, core: &Core) -> bool {
-    !core.leads() && core.state.leader().is_none_or(|leader| !peers.reaches(core.group, leader))
+fn is_cut_off(net: &Network, core: &Core) -> bool {
+    !core.leads() && core.state.leader().is_none_or(|leader| !net.reaches(core.group, leader))
 }
 
 /// The leader, if it can answer reads in this member's place.
-pub(super) fn reader(peers: &PeerNodes, core: &Core, histories: &Histories) -> Option<NodeId> {
-    histories
-        .trusted_leader(peers, core)
-        .filter(|leader| !core.leads() && peers.links.contains(leader))
+pub(super) fn reader(net: &Network, core: &Core, histories: &Histories) -> Option<NodeId> {
+    histories.trusted_leader(net, core).filter(|leader| !core.leads() && net.links.contains(leader))
 }
 
 /// Relays a read of this process to the leader. Others can go there themselves.
@@ -153,11 +151,10 @@ fn forward(
     origin: Origin,
     request: &Request,
 ) {
-    let leader = histories.trusted_leader(&ctx.peers, core);
+    let leader = histories.trusted_leader(&ctx.net, core);
     let may_be_forwarded = matches!(request.reply, ReplyTo::Peer { .. } | ReplyTo::Legacy { .. })
         && !matches!(origin, Origin::Peer { may_forward: true, .. });
-    let Some(to) = leader.filter(|to| !may_be_forwarded && ctx.peers.reaches(core.group, *to))
-    else {
+    let Some(to) = leader.filter(|to| !may_be_forwarded && ctx.net.reaches(core.group, *to)) else {
         return ctx.reject(core.group, request.reply, Rejection::NotLeader { leader });
     };
     if let Err(why) = send_to_leader(ctx, core, intake, to, request) {
@@ -175,12 +172,12 @@ fn send_to_leader(
     request: &Request,
 ) -> Result<(), &'static str> {
     let (group, command) = (core.group, request.operation.payload());
-    let (number, bytes) = (ctx.number(), command.len());
+    let (number, bytes) = (ctx.numbers.next(), command.len());
     let Request { reply, deadline, .. } = *request;
-    let lane = if ctx.peers.legacy.carries(group, to) {
+    let lane = if ctx.net.legacy.carries(group, to) {
         legacy::forward(ctx, to, number, command)?
     } else {
-        let (limits, room) = (&ctx.options.limits, ctx.bulk_room_left(to));
+        let (limits, room) = (&ctx.options.limits, ctx.net.bulk_room_left(to));
         let lane = ctx.requests.forwarded.lane_for(limits, group, bytes, room).or_else(|why| {
             let has_room = ctx.requests.forwarded.has_room_for_renewal(limits, group, bytes);
             if has_room && intake.is_renewal(request) { Ok(Lane::Control) } else { Err(why) }
@@ -192,7 +189,7 @@ fn send_to_leader(
             command,
             numbered: matches!(request.operation, Operation::Numbered(_)),
         };
-        encoded(forward.encode(&core.route(to), ctx.frames.to(to, lane)));
+        encoded(forward.encode(&core.route(to), ctx.net.frames.to(to, lane)));
         lane
     };
     let write = Forwarded {

@@ -19,7 +19,7 @@ pub(super) fn margin(ctx: &Context, core: &Core, of: NodeId) -> Margin {
         return Margin::LEARNER;
     }
     let keeps_up =
-        |node| ctx.peers.reaches(core.group, node) && !ctx.transfers.contains(id(core, node));
+        |node| ctx.net.reaches(core.group, node) && !ctx.transfers.contains(id(core, node));
     let healthy = config.voters().filter(|it| *it == core.state.id || (*it != of && keeps_up(*it)));
     Margin::new(healthy.count(), config.voters().count() / 2 + 1)
 }
@@ -124,7 +124,7 @@ mod tests {
         let (mut ctx, Replica { core, .. }) = raft_replica();
         assert_eq!(margin(&ctx, &core, NodeId(9)), Margin::LEARNER);
         assert_eq!(margin(&ctx, &core, NodeId(2)), Margin::new(3, 3));
-        ctx.peers.links.remove(&NodeId(3));
+        ctx.net.links.remove(&NodeId(3));
         assert_eq!(margin(&ctx, &core, NodeId(2)), Margin::new(2, 3));
         ctx.transfers.follow_log(ctx.now, id(&core, NodeId(4)), Margin::LEARNER, 1);
         assert_eq!(margin(&ctx, &core, NodeId(2)), Margin::new(1, 3));

@@ -6,7 +6,7 @@
 
 use super::core::Core;
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     timers::Millis,
 };
 use roadstead_spec::{Index, NodeId};
@@ -94,8 +94,8 @@ impl Copies {
     }
 
     /// Once per tick. A learner that comes back gets a new copy.
-    pub(super) fn forget_ended(&mut self, peers: &PeerNodes, core: &Core) {
+    pub(super) fn forget_ended(&mut self, net: &Network, core: &Core) {
         let is_learner = |id| core.config().part(id).is_some_and(|part| !part.votes());
-        self.all.retain(|it| core.leads() && is_learner(it.to) && peers.reaches(core.group, it.to));
+        self.all.retain(|it| core.leads() && is_learner(it.to) && net.reaches(core.group, it.to));
     }
 }

@@ -104,7 +104,7 @@ impl ElectionTimer {
         let has_leader = core.state.leader().is_some();
         let spread =
             if has_leader { 0 } else { ctx.leadership.campaigns.leaderless / STARTS_PER_MS };
-        let wait = ctx.random(shortest..=shortest + shortest.max(spread));
+        let wait = ctx.numbers.random(shortest..=shortest + shortest.max(spread));
         self.deadline = ctx.now.plus(late + wait);
     }
 
@@ -146,7 +146,7 @@ impl ElectionTimer {
             return false;
         }
         ctx.leadership.campaigns.end(core.key.local.0); // the last one has failed
-        let is_reached = |id| id == ctx.options.node || ctx.peers.reaches(core.group, id);
+        let is_reached = |id| id == ctx.options.node || ctx.net.reaches(core.group, id);
         let is_out = is_removed || !core.config().is_voter(core.state.id);
         self.is_overdue = !is_removed;
         if core.leads() || is_out || !core.config().is_quorum(is_reached) {

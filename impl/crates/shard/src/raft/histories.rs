@@ -4,8 +4,7 @@
 use super::{core::Core, legacy};
 use crate::{
     condition::UNKNOWN_LINEAGE,
-    context::{Context, PeerNodes},
-    outgoing::encoded,
+    context::{Context, Network},
 };
 use roadstead_spec::{
     Index, NodeId, Term,
@@ -25,10 +24,10 @@ pub(super) struct Histories {
     pub(super) trust: Trust,
 }
 
-fn peer(peers: &PeerNodes, id: NodeId) -> Peer {
-    let boot = peers.boots.get(&id).copied();
+fn peer(net: &Network, id: NodeId) -> Peer {
+    let boot = net.boots.get(&id).copied();
     // Only a hello has a boot number, and NuRaft's header has none.
-    Peer { id, boot, sends_history: boot.is_some() && !peers.legacy.speaks_legacy(id) }
+    Peer { id, boot, sends_history: boot.is_some() && !net.legacy.speaks_legacy(id) }
 }
 
 impl Histories {
@@ -45,12 +44,12 @@ impl Histories {
     /// The summary that goes with a message to `to`.
     pub(super) fn summary_for(
         &self,
-        peers: &PeerNodes,
+        net: &Network,
         core: &Core,
         to: NodeId,
         message: &Message,
     ) -> Option<Summary> {
-        if peers.legacy.speaks_legacy(to) {
+        if net.legacy.speaks_legacy(to) {
             return None;
         }
         self.trust.own.summary_with(&core.params, &core.state, to, message)
@@ -66,28 +65,28 @@ impl Histories {
         summary: Option<&Summary>,
     ) -> Check {
         let check =
-            self.trust.check(&core.params, &core.state, peer(&ctx.peers, from), message, summary);
-        if matches!(check, Check::Diverged(_)) && ctx.peers.links.contains(&from) {
+            self.trust.check(&core.params, &core.state, peer(&ctx.net, from), message, summary);
+        if matches!(check, Check::Diverged(_)) {
             let own = self.trust.own.summary(&core.params, &core.state, from);
-            encoded(own.encode(&core.route(from), ctx.frames.to(from, Lane::Control)));
+            ctx.net.send(from, Lane::Control, |out| own.encode(&core.route(from), out));
         }
         check
     }
 
     /// See [`Trust::trusts_leader`].
-    pub(super) fn trusted_leader(&self, peers: &PeerNodes, core: &Core) -> Option<NodeId> {
-        core.state.leader().filter(|it| self.trust.trusts_leader(&core.state, peer(peers, *it)))
+    pub(super) fn trusted_leader(&self, net: &Network, core: &Core) -> Option<NodeId> {
+        core.state.leader().filter(|it| self.trust.trusts_leader(&core.state, peer(net, *it)))
     }
 
     /// See [`Trust::accepts_snapshot`].
     pub(super) fn accepts_snapshot(
         &self,
-        peers: &PeerNodes,
+        net: &Network,
         core: &Core,
         from: NodeId,
         term: Term,
     ) -> bool {
-        self.trust.accepts_snapshot(&core.state, peer(peers, from), term)
+        self.trust.accepts_snapshot(&core.state, peer(net, from), term)
     }
 
     /// See [`Trust::verdict`]. The first one about a peer is logged.
@@ -129,7 +128,7 @@ pub(super) fn explain_dispute(core: &Core, peer: NodeId) -> String {
 /// The no-op at `index`, which opens a term of this member, and its opening if that is detached. The
 /// nonce tells this term from one with the same number in another history.
 pub(super) fn open_term(ctx: &mut Context, core: &Core, index: Index) -> (Entry, Option<Opening>) {
-    let (after, nonce) = (core.id_at(index.prev()), ctx.random(0..=u64::MAX).to_le_bytes());
+    let (after, nonce) = (core.id_at(index.prev()), ctx.numbers.random(0..=u64::MAX).to_le_bytes());
     let opening = Opening { after, term: core.state.hard.term, nonce };
     let noop = |payload| Entry { term: opening.term, kind: EntryKind::Noop, payload };
     if legacy::needs_empty_noop(core) {

@@ -56,8 +56,8 @@ fn transfer_to(ctx: &Context, core: &Core, to: NodeId) -> Result<Option<Event>, 
         _ if !core.config().is_voter(to) => Err(NotPassedOn::NoMember(to)),
         _ if to == ctx.options.node => Ok(None),
         _ if core.offers.of(&ctx.leadership, to).priority == 0 => Err(NotPassedOn::NoMember(to)),
-        _ if !ctx.peers.reaches(core.group, to) => Err(NotPassedOn::Away(to)),
-        _ if ctx.peers.legacy.speaks_legacy(to) => Err(NotPassedOn::TooOld(to)),
+        _ if !ctx.net.reaches(core.group, to) => Err(NotPassedOn::Away(to)),
+        _ if ctx.net.legacy.speaks_legacy(to) => Err(NotPassedOn::TooOld(to)),
         _ if ctx.leadership.targets.stops(ctx.now, to) => Err(NotPassedOn::Stops(to)),
         _ => Ok(Some(transfer(core, to))),
     }
@@ -83,7 +83,7 @@ pub(super) fn candidates(ctx: &Context, core: &Core) -> impl Iterator<Item = Can
 
 /// The candidates for a leader that could stay: those that would leave no more members cut off.
 pub(super) fn well_connected(ctx: &Context, core: &Core) -> impl Iterator<Item = Candidate> {
-    let reach = &ctx.peers.nodes.topology.reach;
+    let reach = &ctx.net.nodes.topology.reach;
     candidates(ctx, core).filter(move |it| !reach.reaches_less(core.config(), it.node))
 }
 
@@ -102,7 +102,7 @@ pub(super) fn furthest_target(ctx: &Context, core: &Core) -> Option<NodeId> {
 /// can take over now.
 fn preferred(ctx: &Context, core: &Core) -> Option<NodeId> {
     core.state.as_leader().filter(|leader| leader.heir.is_none())?;
-    let is_there = |voter: &NodeId| *voter == ctx.options.node || ctx.peers.links.contains(voter);
+    let is_there = |voter: &NodeId| *voter == ctx.options.node || ctx.net.links.contains(voter);
     let priority = |voter: NodeId| {
         if voter == ctx.options.node {
             ctx.leadership.priorities.own.of(core.group)
@@ -125,7 +125,7 @@ fn lag(core: &Core, peer: NodeId) -> Option<u64> {
 }
 
 fn may_lead(ctx: &Context, peer: NodeId) -> bool {
-    ctx.peers.links.contains(&peer)
+    ctx.net.links.contains(&peer)
         && !ctx.leadership.targets.stops(ctx.now, peer)
         && !ctx.space.is_short_at(peer, ctx.now)
 }
@@ -133,7 +133,7 @@ fn may_lead(ctx: &Context, peer: NodeId) -> bool {
 /// Whether this member refuses to take over. One of priority 0 accepts only from a leader that is
 /// cut off from other members.
 pub(super) fn declines(ctx: &Context, core: &Core) -> bool {
-    let is_cut_off = |leader| ctx.peers.nodes.topology.reach.reaches_less(core.config(), leader);
+    let is_cut_off = |leader| ctx.net.nodes.topology.reach.reaches_less(core.config(), leader);
     let is_needed = core.state.leader().is_some_and(is_cut_off);
     ctx.leadership.is_stopping
         || (ctx.leadership.priorities.own.of(core.group) == 0 && !is_needed)

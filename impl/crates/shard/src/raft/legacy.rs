@@ -3,7 +3,7 @@
 
 use super::core::Core;
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     legacy::answer_order::is_legacy_round,
 };
 use roadstead_base::response::Rejection;
@@ -27,27 +27,27 @@ pub(crate) fn standing(core: &Core, receives_snapshot: bool) -> Standing {
 
 /// Gives a message to the version 0 request that it answers; false if none waits for it.
 pub(crate) fn answer(
-    peers: &mut PeerNodes,
+    net: &mut Network,
     core: &Core,
     receives_snapshot: bool,
     to: NodeId,
     message: &Message,
 ) -> bool {
     core.group == GroupId::DEFAULT
-        && peers.legacy.is_asked()
-        && peers.legacy.answer(to, message, standing(core, receives_snapshot))
+        && net.legacy.is_asked()
+        && net.legacy.answer(to, message, standing(core, receives_snapshot))
 }
 
 /// The same for the answer to a chunk of a snapshot.
 pub(crate) fn answer_chunk(
-    peers: &mut PeerNodes,
+    net: &mut Network,
     core: &Core,
     receives_snapshot: bool,
     to: NodeId,
     answer: &SnapshotAnswer,
 ) -> bool {
     core.group == GroupId::DEFAULT
-        && peers.legacy.answer_chunk(to, answer, standing(core, receives_snapshot))
+        && net.legacy.answer_chunk(to, answer, standing(core, receives_snapshot))
 }
 
 /// Whether a message that [`answer`] did not take is for a version 0 connection that has closed.
@@ -70,15 +70,15 @@ pub(crate) fn send<'a>(
             | Message::AppendEntries { .. }
             | Message::ReadIndex { .. }
     );
-    if let Some(asking) = ctx.peers.legacy.asking(to).filter(|_| is_request) {
-        let ends = Ends::nodes(ctx.options.node, to);
+    let ends = Ends::nodes(ctx.net.own, to);
+    if let Some(asking) = ctx.net.legacy.asking(to).filter(|_| is_request) {
         asking.ask(ctx.now, |out| Asked::encode(ends, message, commit, payloads, out));
     }
 }
 
 /// Sends a chunk of a snapshot. It names the voters, with their addresses as far as they are known.
 pub(crate) fn send_chunk(ctx: &mut Context, core: &Core, to: NodeId, chunk: &SnapshotChunk<'_>) {
-    let Some(asking) = ctx.peers.legacy.asking(to) else { return };
+    let Some(asking) = ctx.net.legacy.asking(to) else { return };
     let server = |member: NodeId| {
         let address = ctx.options.addresses.get(&member).map_or("", String::as_str);
         let endpoint = NulFree::new(address.as_bytes()).unwrap_or_default();
@@ -92,9 +92,9 @@ pub(crate) fn send_chunk(ctx: &mut Context, core: &Core, to: NodeId, chunk: &Sna
 /// `to` has finished the snapshot `at`, or needs none: over version 0 it is asked whether its log
 /// matches there.
 pub(crate) fn probe_snapshot(ctx: &mut Context, core: &Core, to: NodeId, at: EntryId) {
-    if ctx.peers.legacy.carries(core.group, to)
+    if ctx.net.legacy.carries(core.group, to)
         && let Some(probe) = snapshot_probe(&core.state, at)
-        && let Some(asking) = ctx.peers.legacy.asking(to)
+        && let Some(asking) = ctx.net.legacy.asking(to)
     {
         asking.outdate();
         send(ctx, to, &probe, core.state.commit, []);
@@ -117,7 +117,7 @@ pub(crate) fn forward(
     )?;
     let ends = Ends::nodes(ctx.options.node, to);
     let encode = |out: &mut Vec<u8>| Asked::encode_write(ends, number, command, out);
-    if ctx.peers.legacy.asking(to).is_some_and(|asking| asking.ask(ctx.now, encode)) {
+    if ctx.net.legacy.asking(to).is_some_and(|asking| asking.ask(ctx.now, encode)) {
         return Ok(lane);
     }
     Err("too many pending requests on the connection to the leader, which uses the legacy header")
@@ -131,12 +131,11 @@ pub(crate) fn needs_empty_noop(core: &Core) -> bool {
 
 /// The rejection of a group that has no leader, and reaches no quorum because members speak the
 /// legacy header, which cannot carry it.
-pub(crate) fn blocks_quorum(peers: &PeerNodes, core: &Core) -> Option<Rejection> {
-    if core.state.leader().is_some() || peers.legacy.can_carry(core.group) {
+pub(crate) fn blocks_quorum(net: &Network, core: &Core) -> Option<Rejection> {
+    if core.state.leader().is_some() || net.legacy.can_carry(core.group) {
         return None;
     }
-    let legacy =
-        Vec::from_iter(core.config().voters().filter(|id| peers.legacy.speaks_legacy(*id)));
-    let is_lost = !core.config().is_quorum(|id| id == core.state.id || peers.links.contains(&id));
+    let legacy = Vec::from_iter(core.config().voters().filter(|id| net.legacy.speaks_legacy(*id)));
+    let is_lost = !core.config().is_quorum(|id| id == core.state.id || net.links.contains(&id));
     (is_lost && !legacy.is_empty()).then(|| Rejection::peer_is_legacy(&legacy))
 }

@@ -21,7 +21,7 @@ use roadstead_spec::{
     EntryId, Index, NodeId, crash, lease,
     outbox::Ticket,
     quiet::{self, Rest},
-    raft::{Event, Role},
+    raft::{Event, ReadId, Role},
     trace::Fact,
     wire::{ExtendedHeader, MessageType, WireError},
 };
@@ -190,7 +190,7 @@ impl Member for Replica {
         }
         self.track_catch_up(ctx);
         self.pump_snapshots(ctx);
-        self.copies.forget_ended(&ctx.peers, &self.core);
+        self.copies.forget_ended(&ctx.net, &self.core);
         if !self.is_busy() {
             self.log.evict(ctx, &self.core, self.apply.applied.index);
             self.shrink_to(QUEUE_ITEMS_KEPT);
@@ -258,7 +258,7 @@ impl Member for Replica {
     }
 
     fn recover(&mut self, ctx: &mut Context) {
-        let nonce = ctx.random(1..=u64::MAX);
+        let nonce = ctx.numbers.random(1..=u64::MAX);
         self.step(ctx, Event::Recover { nonce });
     }
 
@@ -431,7 +431,8 @@ impl Replica {
 
     /// Asks for a read index on behalf of all reads that have none.
     fn ask_read_index(&mut self, ctx: &mut Context) {
-        let id = ctx.read_id();
+        let id =
+            ReadId { node: ctx.options.node, boot: ctx.options.boot, number: ctx.numbers.next() };
         self.intake.reads.ask(id);
         self.step(ctx, Event::Read { id });
     }
@@ -448,7 +449,7 @@ impl Replica {
             self.lag.allow_for_copy();
         }
         let lags = self.lag.level() != Level::KeepsUp;
-        let leader = lags.then(|| reader(&ctx.peers, core, &self.histories)).flatten();
+        let leader = lags.then(|| reader(&ctx.net, core, &self.histories)).flatten();
         let before = std::mem::replace(&mut self.reader, leader);
         if let Some(old) = before.filter(|old| core.state.leader() != Some(*old)) {
             let went_there = |it: &Forwarded| it.is_query && (it.group, it.to) == (core.group, old);

@@ -9,7 +9,7 @@
 
 use super::core::Core;
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     intake::Intake,
     io::{Lifecycle, ReplyTo},
     timers::Millis,
@@ -148,9 +148,9 @@ impl Membership {
 
     /// Whether this member exchanges messages with a peer. A removed member has no more to lose
     /// than a node that is invited, so it hears whichever leader adds it again.
-    pub(super) fn talks_to(&self, peers: &PeerNodes, core: &Core, peer: NodeId) -> bool {
-        is_compatible(peers, core, peer)
-            && (self.trusts(peers, core, peer) || self.is_removed() || self.has_left)
+    pub(super) fn talks_to(&self, net: &Network, core: &Core, peer: NodeId) -> bool {
+        is_compatible(net, core, peer)
+            && (self.trusts(net, core, peer) || self.is_removed() || self.has_left)
     }
 
     /// The same for one message of the core, in either direction.
@@ -161,12 +161,12 @@ impl Membership {
         peer: NodeId,
         message: &Message,
     ) -> bool {
-        self.talks_to(&ctx.peers, core, peer)
-            || (!invitation::needs_trust(message) && is_compatible(&ctx.peers, core, peer))
+        self.talks_to(&ctx.net, core, peer)
+            || (!invitation::needs_trust(message) && is_compatible(&ctx.net, core, peer))
     }
 
-    fn trusts(&self, peers: &PeerNodes, core: &Core, peer: NodeId) -> bool {
-        self.referral.trusts(&core.params, &core.state, sender(peers, peer))
+    fn trusts(&self, net: &Network, core: &Core, peer: NodeId) -> bool {
+        self.referral.trusts(&core.params, &core.state, sender(net, peer))
     }
 
     /// Such nodes that this member needs to reach. Its log may not name all of them yet.
@@ -180,14 +180,8 @@ impl Membership {
     }
 
     /// `from` says whom it follows.
-    pub(super) fn on_leader(
-        &mut self,
-        peers: &PeerNodes,
-        core: &Core,
-        from: NodeId,
-        leader: NodeId,
-    ) {
-        self.referral.receive(&core.params, &core.state, sender(peers, from), leader);
+    pub(super) fn on_leader(&mut self, net: &Network, core: &Core, from: NodeId, leader: NodeId) {
+        self.referral.receive(&core.params, &core.state, sender(net, from), leader);
     }
 
     /// Asks for a change: a leader returns the event that begins it, a follower sends it there.
@@ -204,7 +198,7 @@ impl Membership {
         }
         self.check_goal(ctx, core, &goal)?;
         if !core.leads() {
-            ctx.send_members(&core.route(leader), &Members::Change { on, goal });
+            ctx.net.send_members(&core.route(leader), &Members::Change { on, goal });
             return Ok(None);
         }
         let first = Paper::first_config(&core.params, &core.state, on, &goal)?;
@@ -218,7 +212,7 @@ impl Membership {
             return Err(Unchanged::NotNow.into());
         }
         let first = core.config().towards(goal).map_err(Unchanged::Bad)?;
-        if let Some(old) = first.members().find(|it| ctx.peers.legacy.speaks_legacy(*it)) {
+        if let Some(old) = first.members().find(|it| ctx.net.legacy.speaks_legacy(*it)) {
             return Err(NotChanged::TooOld(old));
         }
         let mut joiners = first.members().filter(|id| core.config().part(*id).is_none());
@@ -226,20 +220,19 @@ impl Membership {
             return Err(NotChanged::NoAddress(unknown));
         }
         // A learner is promoted only when it runs.
-        let counts =
-            |id| first.part(id) == Some(Part::Rising) || self.runs_at(&ctx.peers, core, id);
+        let counts = |id| first.part(id) == Some(Part::Rising) || self.runs_at(&ctx.net, core, id);
         if first.in_the_end().is_quorum(counts) { Ok(()) } else { Err(NotChanged::NoQuorum) }
     }
 
     /// Whether a member is connected, or is this one, and takes part. A follower hears its leader
     /// only, so what the others said last may be out of date.
-    pub(super) fn runs_at(&self, peers: &PeerNodes, core: &Core, id: NodeId) -> bool {
+    pub(super) fn runs_at(&self, net: &Network, core: &Core, id: NodeId) -> bool {
         if id == core.state.id {
             return !matches!(core.state.role, Role::Recovering(_));
         }
         let follows = core.state.leader().is_some() && !core.leads();
         let is_out = self.absent.contains(&id) || self.out_of_order.contains(&id);
-        peers.reaches(core.group, id) && (follows || !is_out)
+        net.reaches(core.group, id) && (follows || !is_out)
     }
 
     /// After each step of a leader: those whose removal it has committed learn of it.
@@ -268,7 +261,7 @@ impl Membership {
     /// After a leader's [`Event::Advance`]: it may have stepped down because it was removed.
     pub(super) fn after_advance(&mut self, ctx: &mut Context, core: &Core, intake: &mut Intake) {
         if !core.leads() && core.config().part(core.state.id).is_none() {
-            let successor = core.config().voters().find(|id| self.runs_at(&ctx.peers, core, *id));
+            let successor = core.config().voters().find(|id| self.runs_at(&ctx.net, core, *id));
             self.become_removed(ctx, core, intake, core.id_at(core.state.commit), successor);
         }
     }
@@ -289,7 +282,7 @@ impl Membership {
         }
         self.mark_present(from);
         match message {
-            Message::AppendEntries { .. } if self.trusts(&ctx.peers, core, from) => {
+            Message::AppendEntries { .. } if self.trusts(&ctx.net, core, from) => {
                 self.removed.take_if(|it| invitation::is_added_again(it.at, message));
                 // If the message is only late, the next timeout sets this again.
                 self.has_left = false;
@@ -306,7 +299,7 @@ impl Membership {
         self.has_left |= invitation::has_left(&core.params, &core.state);
         if matches!(core.state.role, Role::Follower { heard: false, .. }) {
             let others = core.config().members().chain(core.state.leader());
-            others.for_each(|member| ctx.send_members(&core.route(member), &Members::Ask));
+            others.for_each(|member| ctx.net.send_members(&core.route(member), &Members::Ask));
         }
     }
 
@@ -347,9 +340,9 @@ impl Membership {
                 service: record.service.clone(),
                 genesis: record.genesis.clone(),
                 floor,
-                stores: stores(&ctx.peers, core),
+                stores: stores(&ctx.net, core),
             };
-            ctx.send_members(&core.route(peer), &Members::Invite(invitation));
+            ctx.net.send_members(&core.route(peer), &Members::Invite(invitation));
         }
     }
 
@@ -387,21 +380,21 @@ impl Membership {
     }
 }
 
-fn sender(peers: &PeerNodes, id: NodeId) -> Sender {
-    Sender { id, may_lie: peers.may_lie.contains(&id) }
+fn sender(net: &Network, id: NodeId) -> Sender {
+    Sender { id, may_lie: net.may_lie.contains(&id) }
 }
 
 /// A peer hears no leader. It may have been removed, or have missed that the leader was added.
 pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId, out_since: OutSince) {
     tell_if_out(ctx, core, peer, out_since);
     if let Some(leader) = invitation::refer(&core.params, &core.state, peer) {
-        ctx.send_members(&core.route(peer), &Members::Leader(leader));
+        ctx.net.send_members(&core.route(peer), &Members::Leader(leader));
     }
 }
 
 /// Whether a peer's header can carry the group's log.
-fn is_compatible(peers: &PeerNodes, core: &Core, peer: NodeId) -> bool {
-    core.has_founders() || !peers.legacy.speaks_legacy(peer)
+fn is_compatible(net: &Network, core: &Core, peer: NodeId) -> bool {
+    core.has_founders() || !net.legacy.speaks_legacy(peer)
 }
 
 /// [`invitation::removal`] or [`invitation::absence`].
@@ -409,13 +402,13 @@ type OutSince = fn(&Params, &State, NodeId) -> Option<EntryId>;
 
 fn tell_if_out(ctx: &mut Context, core: &Core, peer: NodeId, out_since: OutSince) {
     if let Some(at) = out_since(&core.params, &core.state, peer) {
-        ctx.send_members(&core.route(peer), &Members::Removed(at));
+        ctx.net.send_members(&core.route(peer), &Members::Removed(at));
     }
 }
 
 /// The known data folders of all who may count: the newest configuration can still be truncated.
-fn stores(peers: &PeerNodes, core: &Core) -> Vec<(NodeId, StoreId)> {
+fn stores(net: &Network, core: &Core) -> Vec<(NodeId, StoreId)> {
     let members = Roster::of(&core.params, &core.state).map(|it| it.members).unwrap_or_default();
-    let stores = peers.stores.iter().map(|(node, store)| (*node, *store));
+    let stores = net.stores.iter().map(|(node, store)| (*node, *store));
     stores.filter(|(node, _)| members.contains(*node)).collect()
 }

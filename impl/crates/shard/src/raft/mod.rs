@@ -39,7 +39,7 @@ mod tests;
 
 use self::core::Core;
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     halt::{Halt, NotStarted},
     intake::Intake,
     lag::Lag,
@@ -161,12 +161,12 @@ impl Replica {
     /// See [`crate::Reporter::alone`].
     pub(crate) fn alone(
         &self,
-        peers: &PeerNodes,
+        net: &Network,
         record: &GroupRecord,
         command: Option<bytes::Bytes>,
     ) -> Result<(Write, OpenedGroup), NotChanged> {
         let core = &self.core;
-        let has_quorum = core.config().is_quorum(|id| self.membership.runs_at(peers, core, id));
+        let has_quorum = core.config().is_quorum(|id| self.membership.runs_at(net, core, id));
         if has_quorum && self.histories.disputed_by(core).is_none() {
             return Err(NotChanged::HasQuorum);
         }

@@ -6,9 +6,9 @@
 use super::{Replica, leadership};
 use crate::context::Context;
 use roadstead_spec::{
-    GroupId, Incarnation, NodeId,
+    NodeId,
     priority::{Backoff, Candidate},
-    wire::body::{Members, Route},
+    wire::body::Members,
 };
 use std::cmp::Reverse;
 
@@ -26,26 +26,25 @@ pub(super) struct Attempts {
 /// Once per tick. Nobody acknowledges a report, so it is repeated with each election timeout.
 /// Returns whether there is news for groups that sleep.
 pub(crate) fn report_links(ctx: &mut Context) -> bool {
-    let is_heard = |peer: &NodeId| ctx.peers.nodes.liveness.is_up(*peer);
-    let heard = ctx.peers.links.iter().copied().filter(is_heard).collect();
-    let has_changed = ctx.peers.nodes.topology.reach.observe(heard);
-    ctx.peers.nodes.topology.ticks += 1;
-    let is_due = ctx.peers.nodes.topology.ticks * ctx.heartbeat_ms() >= ctx.shortest_wait();
+    let is_heard = |peer: &NodeId| ctx.net.nodes.liveness.is_up(*peer);
+    let heard = ctx.net.links.iter().copied().filter(is_heard).collect();
+    let has_changed = ctx.net.nodes.topology.reach.observe(heard);
+    ctx.net.nodes.topology.ticks += 1;
+    let is_due = ctx.net.nodes.topology.ticks * ctx.heartbeat_ms() >= ctx.shortest_wait();
     if !has_changed && !is_due {
         return false;
     }
-    let (from, group, incarnation) = (ctx.options.node, GroupId::DEFAULT, Incarnation(0));
-    for to in ctx.peers.links.clone() {
-        let report = Members::Reach(ctx.peers.nodes.topology.reach.report(to));
-        ctx.send_members(&Route { from, to, group, incarnation }, &report);
+    for to in ctx.net.links.clone() {
+        let report = Members::Reach(ctx.net.nodes.topology.reach.report(to));
+        ctx.net.send_members(&ctx.net.route(to), &report);
     }
     if !is_due {
         return false;
     }
-    ctx.peers.nodes.topology.ticks = 0;
-    let has_news = ctx.peers.nodes.topology.reach.age();
+    ctx.net.nodes.topology.ticks = 0;
+    let has_news = ctx.net.nodes.topology.reach.age();
     has_news
-        && (ctx.peers.nodes.topology.reach.is_partitioned() || ctx.leadership.priorities.are_used)
+        && (ctx.net.nodes.topology.reach.is_partitioned() || ctx.leadership.priorities.are_used)
 }
 
 impl Replica {
@@ -64,7 +63,7 @@ impl Replica {
     /// The voter that this leader should transfer to now. A membership change is no obstacle: it may
     /// be waiting for the member that is cut off.
     pub(super) fn better_connected(&self, ctx: &Context) -> Option<NodeId> {
-        let (core, reach) = (&self.core, &ctx.peers.nodes.topology.reach);
+        let (core, reach) = (&self.core, &ctx.net.nodes.topology.reach);
         let leader = core.state.as_leader().filter(|_| reach.is_partitioned())?;
         let is_free = leader.heir.is_none()
             && core.state.commit >= leader.opened_at
@@ -74,7 +73,7 @@ impl Replica {
         }
         let better = leadership::candidates(ctx, core).filter(|it| {
             !it.lags
-                && self.membership.runs_at(&ctx.peers, core, it.node)
+                && self.membership.runs_at(&ctx.net, core, it.node)
                 && reach.reaches_more(core.config(), it.node)
         });
         // The last target has not kept the group, so any other comes first. Priority 0 is a last

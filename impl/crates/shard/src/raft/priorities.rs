@@ -87,7 +87,7 @@ pub(crate) fn tick(ctx: &mut Context) -> bool {
         let at = settled_at(ctx, *peer);
         before < at && at <= ctx.now
     };
-    ctx.leadership.priorities.are_used && ctx.peers.links.iter().any(has_just_settled)
+    ctx.leadership.priorities.are_used && ctx.net.links.iter().any(has_just_settled)
 }
 
 fn settled_at(ctx: &Context, peer: NodeId) -> Millis {
@@ -107,7 +107,7 @@ impl Replica {
         {
             self.preference.told = Some((self.core.state.hard.term, offer));
             self.preference.told_at = ctx.now;
-            ctx.send_members(&self.core.route(leader), &Members::Priority(offer));
+            ctx.net.send_members(&self.core.route(leader), &Members::Priority(offer));
         }
         if let Some(to) = self.outranked_by(ctx)
             && self.yield_to(ctx, to)
@@ -199,7 +199,7 @@ impl Replica {
         let (state, priority) =
             (&self.core.state, ctx.leadership.priorities.own.of(self.core.group));
         let leader = state.leader().filter(|leader| *leader != state.id)?;
-        if ctx.peers.legacy.speaks_legacy(leader) {
+        if ctx.net.legacy.speaks_legacy(leader) {
             return None;
         }
         if priority == DEFAULT {
@@ -241,8 +241,8 @@ impl Replica {
         }
         let is_steady = |peer: NodeId| {
             // A process that hangs stays connected for a while.
-            ctx.peers.nodes.liveness.is_up(peer)
-                && self.membership.runs_at(&ctx.peers, core, peer)
+            ctx.net.nodes.liveness.is_up(peer)
+                && self.membership.runs_at(&ctx.net, core, peer)
                 && has_listened(ctx.leadership.targets.connected_at(peer))
                 && (own == 0 || settled_at(ctx, peer) <= ctx.now)
         };

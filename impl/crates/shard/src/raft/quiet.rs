@@ -72,7 +72,7 @@ fn is_idle(replica: &Replica, space: &Space) -> bool {
 /// See [`Member::wake`].
 pub(super) fn wake(replica: &mut Replica, ctx: &mut Context) {
     replica.cadence.on_wake(ctx.now);
-    let is_up = |node| ctx.peers.nodes.liveness.is_up(node);
+    let is_up = |node| ctx.net.nodes.liveness.is_up(node);
     let has_lost_quorum = replica.leads() && !replica.core.config().is_quorum(is_up);
     let heard = replica.core.state.leader().and_then(|leader| ctx.node_heard(leader));
     let mut heard = heard.unwrap_or(ctx.now);

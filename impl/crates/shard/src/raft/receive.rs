@@ -26,11 +26,11 @@ impl Replica {
     ) -> Result<(), WireError> {
         let core = &self.core;
         match header.message_type {
-            MessageType::InstallSnapshot if !self.membership.talks_to(&ctx.peers, core, from) => {}
+            MessageType::InstallSnapshot if !self.membership.talks_to(&ctx.net, core, from) => {}
             MessageType::InstallSnapshot => {
                 let (_, chunk, configs) = SnapshotChunk::decode(header, body)?;
                 // Otherwise it is sent again, behind a heartbeat that brings the history.
-                if self.histories.accepts_snapshot(&ctx.peers, core, from, chunk.term) {
+                if self.histories.accepts_snapshot(&ctx.net, core, from, chunk.term) {
                     let event = self.receiving.on_chunk(ctx, core, from, (&chunk, body), configs);
                     self.step(ctx, event);
                 }
@@ -43,7 +43,7 @@ impl Replica {
             }
             MessageType::Diverged => {
                 let (_, theirs) = Summary::decode(header, body)?;
-                if self.membership.talks_to(&ctx.peers, core, from)
+                if self.membership.talks_to(&ctx.net, core, from)
                     && self.histories.trust.own.diverges(&core.state, &theirs)
                 {
                     self.on_diverged(ctx, from, theirs.rank);
@@ -81,7 +81,7 @@ impl Replica {
             ctx.reports.counters.dropped += 1; // as a network may; the disk is far behind
             return;
         }
-        let summary = summary.filter(|_| membership.talks_to(&ctx.peers, core, from));
+        let summary = summary.filter(|_| membership.talks_to(&ctx.net, core, from));
         match histories.check(ctx, core, from, &message, summary.as_ref()) {
             Check::Same => {}
             Check::Uncompared => return,
@@ -101,7 +101,7 @@ impl Replica {
         if space::drops(&ctx.space, &message, spans) {
             ctx.reports.counters.dropped += 1;
         } else if matches!(message, Message::TimeoutNow { .. }) && leadership::declines(ctx, core) {
-            leadership::decline(&mut ctx.frames, core, from, header);
+            leadership::decline(&mut ctx.net.frames, core, from, header);
         } else if !self.transfers_for(ctx, from, &message) {
             let openings = summary.as_ref().map_or(&[][..], |it| it.history.openings());
             let is_timeout_now = matches!(message, Message::TimeoutNow { .. });
@@ -180,8 +180,8 @@ impl Replica {
             Members::Ask => {
                 super::membership::answer_leaderless(ctx, core, from, invitation::absence)
             }
-            _ if !membership.talks_to(&ctx.peers, core, from) => {}
-            Members::Leader(leader) => membership.on_leader(&ctx.peers, core, from, leader),
+            _ if !membership.talks_to(&ctx.net, core, from) => {}
+            Members::Leader(leader) => membership.on_leader(&ctx.net, core, from, leader),
             Members::Priority(offer) => self.on_offer(ctx.now, &mut ctx.leadership, from, offer),
             Members::Removed(at) => membership.on_removed(ctx, core, intake, from, at),
             // Whoever has asked sees in its own log what became of it.

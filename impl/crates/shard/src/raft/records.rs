@@ -60,7 +60,7 @@ pub(super) fn sent(
     after: Ticket,
     content: impl FnOnce() -> Content,
 ) {
-    let translated = ctx.peers.legacy.carries(core.group, to);
+    let translated = ctx.net.legacy.carries(core.group, to);
     let fact =
         || Fact::Sent { to, message: message.clone(), after, content: content(), translated };
     core.note_whole(&mut ctx.records, fact);

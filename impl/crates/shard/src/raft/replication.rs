@@ -221,20 +221,20 @@ impl Sender<'_> {
             Message::AppendEntries { slice, .. } => space::would_drop(ctx, self.tail, to, slice),
             _ => legacy::is_orphan(&message),
         };
-        if is_dropped || !ctx.peers.reaches(self.core.group, to) {
+        if is_dropped || !ctx.net.reaches(self.core.group, to) {
             // Heartbeats probe, and the core sends the entries again once the peer takes them.
             return self.core.note(&mut ctx.records, &Fact::Dropped { to, message, after });
         }
         match message {
             Message::AppendEntries { term, slice, commit, round } if !slice.is_empty() => {
-                ctx.reports.counters.messages_sent += 1;
+                ctx.net.messages_sent += 1;
                 self.enqueue(ctx, to, Waiting { term, slice, commit, round, after });
             }
             message => {
                 let Some(lane) = self.lane_of(ctx, to, &message) else {
                     return self.core.note(&mut ctx.records, &Fact::Dropped { to, message, after });
                 };
-                ctx.reports.counters.messages_sent += 1;
+                ctx.net.messages_sent += 1;
                 records::sent(ctx, self.core, to, &message, after, Content::none);
                 self.encode(ctx, (to, lane), &message, self.core.state.commit, []);
             }
@@ -339,7 +339,7 @@ impl Sender<'_> {
         let entries = self.core.state.commit.0.saturating_sub(append.slice.prev.index.0);
         ctx.transfers.follow_log(ctx.now, id, margin, entries);
         appends.charge(&ctx.options, &mut ctx.transfers, id);
-        ctx.may_transfer(id)
+        ctx.transfers.may_send(&ctx.options, &ctx.net, id)
     }
 
     /// Sends the first of what waits, or the part of it that fits `window`; false if it must wait,
@@ -373,7 +373,7 @@ impl Sender<'_> {
             window
         };
         let Some(entries) = self.tail.range(from, last) else {
-            if !ctx.has_bulk_room(to) {
+            if !ctx.net.has_bulk_room(to) {
                 appends.waiting.push_front(append);
                 return false;
             }
@@ -391,7 +391,7 @@ impl Sender<'_> {
         });
         let count = appends.inflights.fitting(window, sizes);
         let bytes = entries.clone().take(count).map(|entry| entry.payload.len()).sum();
-        if appends.inflights.lane_for(bytes) == Lane::Bulk && !ctx.has_bulk_room(to) {
+        if appends.inflights.lane_for(bytes) == Lane::Bulk && !ctx.net.has_bulk_room(to) {
             appends.waiting.push_front(append);
             return false;
         }
@@ -426,7 +426,7 @@ impl Sender<'_> {
             let terms_match = (from.0..=now.slice.last.0)
                 .zip(entries)
                 .all(|(index, entry)| now.slice.term_of(Index(index)) == Some(entry.term));
-            if entries.is_empty() || !terms_match || !ctx.peers.reaches(self.core.group, to) {
+            if entries.is_empty() || !terms_match || !ctx.net.reaches(self.core.group, to) {
                 now.note_dropped(&mut ctx.records, self.core, to);
             } else {
                 let lane = appends.send(ctx, self.core, to, &now, bytes);
@@ -484,12 +484,12 @@ impl Sender<'_> {
         commit: Index,
         payloads: impl IntoIterator<Item = (EntryKind, &'e [u8])>,
     ) {
-        if ctx.peers.legacy.carries(self.core.group, to) {
+        if ctx.net.legacy.carries(self.core.group, to) {
             return legacy::send(ctx, to, message, commit, payloads);
         }
-        let summary = self.histories.summary_for(&ctx.peers, self.core, to, message);
+        let summary = self.histories.summary_for(&ctx.net, self.core, to, message);
         let (route, limits, out) =
-            (self.core.route(to), Limits::default(), ctx.frames.to(to, lane));
+            (self.core.route(to), Limits::default(), ctx.net.frames.to(to, lane));
         encoded(encode_raft_with(summary.as_ref(), &route, message, payloads, &limits, out));
     }
 }

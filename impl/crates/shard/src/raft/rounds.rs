@@ -2,10 +2,9 @@
 
 use super::{core::Core, histories::Histories, membership::Membership};
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     corruption::{outvoted, pause},
     halt::Halt,
-    outgoing::{Outgoing, encoded},
     progress::Progress,
     timers::Millis,
 };
@@ -81,7 +80,7 @@ impl Rounds {
         if self.compared != Some(own.epoch) && own.apply.applied.index > Index(0) {
             match own.core.state.leader() {
                 Some(_) if own.core.leads() => self.is_wanted = true,
-                Some(leader) => send(own, &ctx.peers, &mut ctx.frames, leader, &Comparison::Want),
+                Some(leader) => send(own, &mut ctx.net, leader, &Comparison::Want),
                 None => {}
             }
         }
@@ -95,7 +94,7 @@ impl Rounds {
         own.core.leads()
             && self.round.is_none()
             && (goes_on || is_time || self.is_wanted)
-            && able(own, &ctx.peers).count() > 1
+            && able(own, &ctx.net).count() > 1
     }
 
     /// The leader asks all who can answer.
@@ -104,16 +103,13 @@ impl Rounds {
             return;
         }
         let request = DigestRequest {
-            round: ctx.random(0..=u64::MAX),
+            round: ctx.numbers.random(0..=u64::MAX),
             at: own.core.state.log.last(),
             from: self.from.clone(),
-            members: able(own, &ctx.peers).collect(),
+            members: able(own, &ctx.net).collect(),
         };
         let ask = Comparison::Ask(request.clone());
-        request
-            .members
-            .iter()
-            .for_each(|member| send(own, &ctx.peers, &mut ctx.frames, *member, &ask));
+        request.members.iter().for_each(|member| send(own, &mut ctx.net, *member, &ask));
         self.take_part(own, ctx, request);
     }
 
@@ -126,7 +122,7 @@ impl Rounds {
     ) {
         match message {
             Comparison::Ask(request)
-                if own.histories.trusted_leader(&ctx.peers, own.core) == Some(from) =>
+                if own.histories.trusted_leader(&ctx.net, own.core) == Some(from) =>
             {
                 self.end(own, ctx);
                 self.take_part(own, ctx, request);
@@ -160,11 +156,7 @@ impl Rounds {
         let hash = digest.as_ref().map(|digest| digest.hash);
         round.next = digest.map(|digest| digest.next);
         let tell = Comparison::Tell { round: number, digest: hash };
-        round
-            .request
-            .members
-            .iter()
-            .for_each(|member| send(own, &ctx.peers, &mut ctx.frames, *member, &tell));
+        round.request.members.iter().for_each(|member| send(own, &mut ctx.net, *member, &tell));
         self.count(own, ctx, own.core.state.id, (number, hash));
     }
 
@@ -238,25 +230,16 @@ impl Finding {
 }
 
 /// The members that a leader can ask, itself included.
-fn able(own: &Participant<'_>, peers: &PeerNodes) -> impl Iterator<Item = NodeId> {
+fn able(own: &Participant<'_>, net: &Network) -> impl Iterator<Item = NodeId> {
     let is_able = |id: &NodeId| {
         *id == own.core.state.id
-            || (peers.links.contains(id) && own.membership.runs_at(peers, own.core, *id))
+            || (net.links.contains(id) && own.membership.runs_at(net, own.core, *id))
     };
     own.core.config().members().filter(is_able)
 }
 
-fn send(
-    own: &Participant<'_>,
-    peers: &PeerNodes,
-    frames: &mut Outgoing,
-    to: NodeId,
-    message: &Comparison,
-) {
-    if peers.links.contains(&to) {
-        let route = own.core.route(to);
-        encoded(message.encode(&route, frames.to(to, Lane::Control)));
-    }
+fn send(own: &Participant<'_>, net: &mut Network, to: NodeId, message: &Comparison) {
+    net.send(to, Lane::Control, |out| message.encode(&own.core.route(to), out));
 }
 
 #[cfg(test)]

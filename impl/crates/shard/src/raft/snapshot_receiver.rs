@@ -2,9 +2,7 @@
 //! that it expects next.
 
 use super::{core::Core, legacy};
-use crate::{
-    context::Context, io::Outputs, outgoing::encoded, timers::Millis, transfers::STALLED_TIMEOUTS,
-};
+use crate::{context::Context, io::Outputs, timers::Millis, transfers::STALLED_TIMEOUTS};
 use bytes::Bytes;
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
 use roadstead_spec::{
@@ -24,7 +22,7 @@ const OBSOLETE_TIMEOUTS: u64 = 10;
 struct Incoming {
     term: Term,
     transfer: TransferId,
-    /// Its name for the applier; see [`Context::staging_id`].
+    /// Its name for the applier; see [`crate::context::Numbers::staging_id`].
     staging: TransferId,
     at: EntryId,
     configs: Configs,
@@ -77,7 +75,7 @@ impl SnapshotReceiver {
             _ => {
                 // The applier may have all of another one by now, and would refuse this one.
                 self.abort(&mut ctx.out, core);
-                let staging = ctx.staging_id(from);
+                let staging = ctx.numbers.staging_id(from);
                 ctx.out.job(core.key, Work::StageBegin { transfer: staging, at });
                 staging
             }
@@ -158,10 +156,8 @@ impl SnapshotReceiver {
     ) {
         let (to, term) = (transfer.sender, core.state.hard.term);
         let answer = SnapshotAnswer { term, transfer: transfer.number, next, result };
-        if !legacy::answer_chunk(&mut ctx.peers, core, self.is_active(), to, &answer)
-            && ctx.peers.links.contains(&to)
-        {
-            encoded(answer.encode(&core.route(to), ctx.frames.to(to, Lane::Control)));
+        if !legacy::answer_chunk(&mut ctx.net, core, self.is_active(), to, &answer) {
+            ctx.net.send(to, Lane::Control, |out| answer.encode(&core.route(to), out));
         }
     }
 }

@@ -73,7 +73,7 @@ impl SnapshotSender {
         }
         self.0.retain(|it| it.to != to);
         // Unique across restarts of this node: the receiver may still hold an earlier transfer.
-        let number = ctx.options.boot << 32 | ctx.number() & u64::from(u32::MAX);
+        let number = ctx.numbers.transfer(ctx.options.boot);
         let transfer = TransferId { sender: ctx.options.node, number };
         let (stream, view, has_response, completed) = Default::default();
         self.0.push(Outgoing { to, transfer, stream, view, has_response, completed });
@@ -136,7 +136,7 @@ impl SnapshotSender {
                 true
             }
             // With one chunk in flight and one response to each, there is no doubt.
-            SnapshotResult::Continue if ctx.peers.legacy.speaks_legacy(from) => {
+            SnapshotResult::Continue if ctx.net.legacy.speaks_legacy(from) => {
                 stream.resume_at(&mut ctx.transfers, answer.next)
             }
             SnapshotResult::Continue => is_first || stream.on_refusal(ctx, answer.next),
@@ -158,7 +158,7 @@ impl SnapshotSender {
     pub(super) fn stalled(&self, ctx: &Context, core: &Core) -> Vec<NodeId> {
         let is_stalled = |it: &&Outgoing| match &it.stream {
             Some(stream) => stream.is_stalled(ctx),
-            None => !ctx.peers.reaches(core.group, it.to),
+            None => !ctx.net.reaches(core.group, it.to),
         };
         self.0.iter().filter(is_stalled).map(|it| it.to).collect()
     }
@@ -179,7 +179,7 @@ impl SnapshotSender {
                 ctx.out.job(core.key, Work::SnapshotOpen { transfer, to, chunk_bytes });
                 outgoing.stream = Some(Stream::new(ctx.now, core.key, to, transfer));
             }
-            if membership.talks_to(&ctx.peers, core, to) && ctx.peers.reaches(core.group, to) {
+            if membership.talks_to(&ctx.net, core, to) && ctx.net.reaches(core.group, to) {
                 outgoing.pump(ctx, core, copies);
             }
         }
@@ -219,7 +219,7 @@ impl Outgoing {
 
     fn pump(&mut self, ctx: &mut Context, core: &Core, copies: &mut Copies) {
         let (Some(stream), Some((at, configs))) = (&mut self.stream, &self.view) else { return };
-        let (to, is_legacy) = (self.to, ctx.peers.legacy.carries(core.group, self.to));
+        let (to, is_legacy) = (self.to, ctx.net.legacy.carries(core.group, self.to));
         let send = |ctx: &mut Context, chunk: &Chunk| {
             let body = SnapshotChunk {
                 term: core.state.hard.term,
@@ -233,7 +233,11 @@ impl Outgoing {
             if is_legacy {
                 legacy::send_chunk(ctx, core, to, &body);
             } else {
-                encoded(body.encode_with(configs, &core.route(to), ctx.frames.to(to, Lane::Bulk)));
+                encoded(body.encode_with(
+                    configs,
+                    &core.route(to),
+                    ctx.net.frames.to(to, Lane::Bulk),
+                ));
             }
         };
         match stream.probe(ctx) {

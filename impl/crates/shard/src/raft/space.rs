@@ -2,9 +2,7 @@
 //! dropped, as a network may, and only elections are put off, so nothing here can harm safety.
 
 use super::core::Core;
-use crate::{
-    classifier::Classifier, context::Context, outgoing::encoded, space::Space, tail::Tail,
-};
+use crate::{classifier::Classifier, context::Context, space::Space, tail::Tail};
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
     NodeId,
@@ -70,16 +68,16 @@ pub(super) fn would_drop(ctx: &Context, tail: &Tail, to: NodeId, slice: &Slice) 
 
 /// Answers a heartbeat with a report if this disk runs full.
 pub(super) fn report(ctx: &mut Context, core: &Core, leader: NodeId) {
-    if ctx.space.is_short() && ctx.peers.links.contains(&leader) {
+    if ctx.space.is_short() {
         let report = NoSpace { appends: ctx.space.room() > Room::Full };
-        encoded(report.encode(&core.route(leader), ctx.frames.to(leader, Lane::Control)));
+        ctx.net.send(leader, Lane::Control, |out| report.encode(&core.route(leader), out));
     }
 }
 
 /// A leader whose disk runs full steps down if a quorum of others has room, so that the group
 /// accepts writes again.
 pub(super) fn step_down(ctx: &Context, core: &Core) -> Option<Event> {
-    let has_room = |id| ctx.peers.links.contains(&id) && !ctx.space.is_short_at(id, ctx.now);
+    let has_room = |id| ctx.net.links.contains(&id) && !ctx.space.is_short_at(id, ctx.now);
     let is_due = core.leads() && ctx.space.is_short_for(ctx.now, STEP_DOWN_AFTER_MS);
     (is_due && core.config().is_quorum(has_room)).then(|| {
         roadstead_base::group_info!(

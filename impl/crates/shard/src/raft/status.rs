@@ -85,14 +85,14 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
         let rejection = space::rejects_writes(ctx, core).filter(|_| core.leads());
         return rejection.map(|rejection| rejection.to_string());
     }
-    if let Some(rejection) = legacy::blocks_quorum(&ctx.peers, core) {
+    if let Some(rejection) = legacy::blocks_quorum(&ctx.net, core) {
         return Some(rejection.to_string());
     }
-    let (config, runs) = (core.config(), |id| membership.runs_at(&ctx.peers, core, id));
+    let (config, runs) = (core.config(), |id| membership.runs_at(&ctx.net, core, id));
     if config.is_quorum(runs) {
         let elects =
             || "no leader: an election is in progress, or the leader is unreachable".into();
-        return Some(ctx.peers.held.get(&core.group).cloned().unwrap_or_else(elects));
+        return Some(ctx.net.held.get(&core.group).cloned().unwrap_or_else(elects));
     }
     let lost = config.voters().filter(|id| !runs(*id)).map(|id| membership.describe(id));
     let (voters, lost) = (config.voters().count(), Vec::from_iter(lost).join(", "));

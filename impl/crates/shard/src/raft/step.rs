@@ -41,8 +41,7 @@ impl Replica {
 
     /// Steps an event, and then lets a change of members go on.
     pub(super) fn step_with(&mut self, ctx: &mut Context, event: Event, payloads: Payloads<'_>) {
-        if matches!(event, Event::ElectionTimeout) && ctx.peers.held.contains_key(&self.core.group)
-        {
+        if matches!(event, Event::ElectionTimeout) && ctx.net.held.contains_key(&self.core.group) {
             return;
         }
         let commit = self.core.state.commit;
@@ -78,7 +77,7 @@ impl Replica {
         self.slow_leader.after_step(ctx, &self.core, has_appended);
         self.execute(ctx, actions, payloads);
         if let Some(peer) = answered {
-            ctx.peers.counted.insert(peer);
+            ctx.net.counted.insert(peer);
             self.sender().pump(ctx, peer);
         }
     }
@@ -160,7 +159,7 @@ impl Replica {
                 Action::ResetElectionTimer => self.election.reset(ctx, &self.core),
                 Action::Overflow { to } => {
                     ctx.reports.counters.dropped += 1;
-                    ctx.peers.legacy.dropped(&mut ctx.out, self.core.group, to);
+                    ctx.net.legacy.dropped(&mut ctx.out, self.core.group, to);
                 }
                 Action::Halt { invariant } => self.halt(format!(
                     "invariant {invariant:?} violated; keep the data directory and report this \
@@ -178,8 +177,8 @@ impl Replica {
     fn send(&mut self, ctx: &mut Context, released: Released) {
         let (after, core) = (released.after(), &self.core);
         let (to, message) = released.into_parts();
-        if legacy::answer(&mut ctx.peers, core, self.receiving.is_active(), to, &message) {
-            ctx.reports.counters.messages_sent += 1;
+        if legacy::answer(&mut ctx.net, core, self.receiving.is_active(), to, &message) {
+            ctx.net.messages_sent += 1;
             let (content, translated) = (Content::none(), true);
             core.note_whole(&mut ctx.records, || Fact::Sent {
                 to,

@@ -41,18 +41,18 @@ impl RequestHandler<'_> {
     /// Requests in the order of the wire. Without `peer`: of a client or unidentified connection.
     pub(crate) fn legacy_request(&mut self, conn: ConnId, peer: Option<NodeId>, frame: &Frame) {
         let Header::LegacyRequest(header) = &frame.header else { return };
-        if self.ctx.peers.legacy.is_closing(conn) {
+        if self.ctx.net.legacy.is_closing(conn) {
             return;
         }
         self.ctx.reports.counters.frames_received += 1;
-        let number = self.ctx.number();
-        let outcome = match self.ctx.peers.legacy.take_seat(conn, peer, number, header.src) {
+        let number = self.ctx.numbers.next();
+        let outcome = match self.ctx.net.legacy.take_seat(conn, peer, number, header.src) {
             None => Err(CloseReason::SlowReader { queued: frame.body.len() }),
             Some(seat) => self.legacy_question(&Asked { seat, peer, header, frame }),
         };
         if let Err(reason) = outcome {
             self.ctx.reports.counters.malformed += 1;
-            self.ctx.peers.legacy.close(&mut self.ctx.out, conn, reason);
+            self.ctx.net.legacy.close(&mut self.ctx.out, conn, reason);
         }
     }
 
@@ -73,7 +73,7 @@ impl RequestHandler<'_> {
         if let Some(local) = local {
             self.groups.with(self.ctx, local, |_, _| {}); // the view is of this moment
         }
-        let view = self.ctx.peers.legacy.view;
+        let view = self.ctx.net.legacy.view;
         let asker = asked.seat.asker;
         let leader = view.and_then(|view| view.leader);
         let mut outcome = Ok(());
@@ -95,7 +95,7 @@ impl RequestHandler<'_> {
             }
             (Question::Notice, Some(local), Some(_)) => {
                 self.groups.with_raft(self.ctx, local, |replica, ctx| {
-                    ctx.peers.legacy.ready(asked.seat, Answer::notice(asker, standing(replica)));
+                    ctx.net.legacy.ready(asked.seat, Answer::notice(asker, standing(replica)));
                 })
             }
             (Question::Message { message, payloads }, Some(local), Some(peer)) => {
@@ -116,11 +116,11 @@ impl RequestHandler<'_> {
     }
 
     fn legacy_ready(&mut self, asked: &Asked<'_>, answer: Answer) {
-        self.ctx.peers.legacy.ready(asked.seat, answer);
+        self.ctx.net.legacy.ready(asked.seat, answer);
     }
 
     fn legacy_write(&mut self, local: Local, asked: &Asked<'_>, command: &[u8]) {
-        self.ctx.peers.legacy.open(asked.seat, Owed::Write);
+        self.ctx.net.legacy.open(asked.seat, Owed::Write);
         let deadline =
             self.ctx.now.plus(self.ctx.options.timers.request_timeout.as_millis() as u64);
         let reply = ReplyTo::Legacy { conn: asked.seat.conn, number: asked.seat.number };
@@ -161,7 +161,7 @@ impl RequestHandler<'_> {
     /// the other would lose the cluster's log.
     fn met_nuraft(&mut self, peer: NodeId) {
         // Such a peer has proved to be a Roadstead node: the request is another's, or a lie.
-        if self.ctx.peers.links.contains(&peer) || self.ctx.peers.may_lie.contains(&peer) {
+        if self.ctx.net.links.contains(&peer) || self.ctx.net.may_lie.contains(&peer) {
             return;
         }
         let Some(local) = self.groups.legacy_group(self.ctx) else { return };
@@ -172,7 +172,7 @@ impl RequestHandler<'_> {
         }
         tracing::warn!(%peer, "the peer is a NuRaft server, and leads group 0");
         slot.fail(self.ctx, Halt::MetNuRaft);
-        self.ctx.peers.legacy.follow(GroupId::DEFAULT, None);
+        self.ctx.net.legacy.follow(GroupId::DEFAULT, None);
         // See `Recovered::has_met_nuraft`.
         let write = Write::Keep { record: Bytes::from_static(b"nuraft"), since: Index(0) };
         let (incarnation, ticket) = (slot.key.incarnation, Ticket::NONE.0);
@@ -201,7 +201,7 @@ impl Asked<'_> {
                 if replica.outbox.is_congested() || space::drops(&ctx.space, &message, spans) =>
             {
                 ctx.reports.counters.dropped += 1; // the disk is far behind, or full
-                ctx.peers
+                ctx.net
                     .legacy
                     .ready(self.seat, Answer::postponed(self.seat.asker, standing(replica)));
                 return Ok(());
@@ -211,9 +211,9 @@ impl Asked<'_> {
             _ => return contradiction("the origin of a read request is not the node that sent it"),
         };
         if owed.is_of_core() {
-            ctx.peers.legacy.settle_clients(self.seat.conn, standing(replica));
+            ctx.net.legacy.settle_clients(self.seat.conn, standing(replica));
         }
-        ctx.peers.legacy.open(self.seat, owed);
+        ctx.net.legacy.open(self.seat, owed);
         replica.membership.mark_present(peer);
         replica.deliver(ctx, peer, message, (spans, &self.frame.body), &[]);
         Ok(())
@@ -237,9 +237,9 @@ impl Asked<'_> {
                 "received a snapshot of group 0 that lists different voters than this node has",
             );
         }
-        ctx.peers.legacy.settle_clients(self.seat.conn, standing(replica));
+        ctx.net.legacy.settle_clients(self.seat.conn, standing(replica));
         let SnapshotChunk { transfer, sequence, .. } = *chunk;
-        ctx.peers.legacy.open(self.seat, Owed::Chunk { transfer, sequence, since: ctx.now });
+        ctx.net.legacy.open(self.seat, Owed::Chunk { transfer, sequence, since: ctx.now });
         let body = &self.frame.body;
         let event = replica.receiving.on_chunk(ctx, core, peer, (chunk, body), Default::default());
         replica.step(ctx, event);

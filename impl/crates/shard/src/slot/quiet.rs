@@ -70,19 +70,19 @@ impl Slot {
             others: member
                 .others()
                 .into_iter()
-                .map(|it| (it, ctx.peers.reaches(group, it)))
+                .map(|it| (it, ctx.net.reaches(group, it)))
                 .collect(),
             unacknowledged: member.unacknowledged(),
-            has_quorum: member.is_quorum(&|node| ctx.peers.nodes.liveness.is_up(node)),
+            has_quorum: member.is_quorum(&|node| ctx.net.nodes.liveness.is_up(node)),
         };
         let slept = self.sleep.is_asleep();
-        for (to, message) in self.sleep.quiet.step(&ctx.peers.nodes.liveness, &situation, event) {
+        for (to, message) in self.sleep.quiet.step(&ctx.net.nodes.liveness, &situation, event) {
             if is_woken_by_append && message == Message::Wake {
                 continue;
             }
             let route = Route { from: ctx.options.node, to, group, incarnation: key.incarnation };
-            ctx.reports.counters.messages_sent += 1;
-            ctx.send_quiet(&route, Some(message));
+            ctx.net.messages_sent += 1;
+            ctx.net.send_quiet(&route, Some(message), None);
         }
         match (slept, self.sleep.is_asleep()) {
             (false, true) => {

@@ -13,7 +13,11 @@ pub(crate) mod stream;
 mod tests;
 mod window;
 
-use crate::{context::Context, timers::Millis};
+use crate::{
+    context::{Context, Network},
+    options::ShardOptions,
+    timers::Millis,
+};
 use roadstead_applier::VIEWS_MAX;
 use roadstead_spec::NodeId;
 use roadstead_store::prefix::Local;
@@ -252,26 +256,15 @@ impl Transfers {
             transfer.estimate = transfer.estimate.or(size);
         }
     }
-}
 
-impl Context {
-    /// Whether a PBFT member has waited too long for data. While any group receives some, the link
-    /// may be the cause. A faulty source could hide behind that, so the wait is bounded: by
-    /// [`STALLED_TIMEOUTS`], plus the timeouts that the source has `earned`.
-    pub(crate) fn is_overdue(&self, since: Millis, earned: u64, doublings: u32) -> bool {
-        let timeout = self.election_ms() << doublings;
-        self.now.since(since.max(self.transfers.received)) >= SILENT_TIMEOUTS * timeout
-            || self.now.since(since) >= (STALLED_TIMEOUTS + earned) * timeout
-    }
-
-    /// Whether a transfer may send a frame now. If not, [`Self::next_transfer`] names it later.
-    pub(crate) fn may_transfer(&mut self, id: Id) -> bool {
-        let queue_room = self.bulk_room_left(id.peer);
-        let Some(peer) = self.transfers.peers.get_mut(&id.peer) else { return false };
+    /// Whether a transfer may send a frame now. If not, [`Self::next`] names it later.
+    pub(crate) fn may_send(&mut self, options: &ShardOptions, net: &Network, id: Id) -> bool {
+        let queue_room = net.bulk_room_left(id.peer);
+        let Some(peer) = self.peers.get_mut(&id.peer) else { return false };
         let Some(&Transfer { phase, rank, .. }) = peer.transfers.get(&id.local) else {
             return false;
         };
-        let is_next = peer.window.has_room(&self.options.limits, queue_room)
+        let is_next = peer.window.has_room(&options.limits, queue_room)
             && peer.waiting.first().is_none_or(|first| rank <= *first);
         // A snapshot that has begun keeps moving, or its view and its receiver would time out.
         let is_guaranteed = !peer.window.has_sender(id.local)
@@ -286,14 +279,14 @@ impl Context {
     }
 
     /// A transfer whose turn has come: to send, or to open its snapshot.
-    pub(crate) fn next_transfer(&mut self) -> Option<Id> {
-        let peers = &self.transfers.peers;
+    pub(crate) fn next(&mut self, options: &ShardOptions, net: &Network) -> Option<Id> {
+        let peers = &self.peers;
         let has_view = peers.values().map(|peer| peer.reading.len()).sum::<usize>() < VIEWS_MAX;
-        let writable = Vec::from_iter(peers.keys().copied().filter(|it| self.has_bulk_room(*it)));
+        let writable = Vec::from_iter(peers.keys().copied().filter(|it| net.has_bulk_room(*it)));
         writable.into_iter().find_map(|node| {
-            let queue_room = self.bulk_room_left(node);
-            let peer = self.transfers.peers.get_mut(&node)?;
-            let has_room = peer.window.has_room(&self.options.limits, queue_room);
+            let queue_room = net.bulk_room_left(node);
+            let peer = self.peers.get_mut(&node)?;
+            let has_room = peer.window.has_room(&options.limits, queue_room);
             let resumed = has_room.then(|| peer.waiting.pop_first()).flatten().map(|rank| rank.2);
             let local = resumed.or_else(|| peer.admit(has_room, has_view))?;
             Some(Id { peer: node, local })
@@ -301,12 +294,12 @@ impl Context {
     }
 
     /// Expires transfers of logs, since their groups may sleep. A snapshot keeps its group awake.
-    pub(crate) fn tick_transfers(&mut self) {
-        let (now, timeout) = (self.now, self.election_ms());
-        for (node, peer) in &mut self.transfers.peers {
-            let is_connected = self.peers.links.contains(node)
-                || self.peers.legacy.speaks_legacy(*node)
-                || *node == self.options.node;
+    pub(crate) fn tick(&mut self, now: Millis, options: &ShardOptions, net: &Network) {
+        let timeout = options.election_ms();
+        for (node, peer) in &mut self.peers {
+            let is_connected = net.links.contains(node)
+                || net.legacy.speaks_legacy(*node)
+                || *node == options.node;
             let mut stalled = Vec::new();
             for (local, it) in peer.transfers.iter_mut().filter(|(_, it)| it.phase == Phase::Log) {
                 let waits = peer.waiting.contains(&it.rank) && !peer.window.has_sender(*local);
@@ -324,6 +317,15 @@ impl Context {
             peer.window.tick();
             peer.trend.tick(now, timeout, *node, is_connected && !peer.transfers.is_empty());
         }
-        self.transfers.peers.retain(|_, peer| !peer.transfers.is_empty());
+        self.peers.retain(|_, peer| !peer.transfers.is_empty());
     }
+}
+
+/// Whether a PBFT member has waited too long for data. While any group receives some, the link
+/// may be the cause. A faulty source could hide behind that, so the wait is bounded: by
+/// [`STALLED_TIMEOUTS`], plus the timeouts that the source has `earned`.
+pub(crate) fn is_overdue(ctx: &Context, since: Millis, earned: u64, doublings: u32) -> bool {
+    let timeout = ctx.election_ms() << doublings;
+    ctx.now.since(since.max(ctx.transfers.received)) >= SILENT_TIMEOUTS * timeout
+        || ctx.now.since(since) >= (STALLED_TIMEOUTS + earned) * timeout
 }

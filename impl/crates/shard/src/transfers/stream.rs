@@ -109,7 +109,9 @@ impl Stream {
             ctx.out.job(self.key, read);
             self.requested += 1;
         }
-        let chunk = self.chunks.get(self.sent).filter(|_| ctx.may_transfer(self.id))?.clone();
+        let chunk = self.chunks.get(self.sent)?;
+        let chunk =
+            ctx.transfers.may_send(&ctx.options, &ctx.net, self.id).then(|| chunk.clone())?;
         ctx.transfers.sent(self.id, chunk.items.len());
         if chunk.done {
             ctx.transfers.all_sent(self.id);

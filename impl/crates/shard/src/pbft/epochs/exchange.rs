@@ -7,7 +7,7 @@ use super::{
     reconfiguration::Reconfiguration,
 };
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     pbft::core::Core,
 };
 use roadstead_spec::{
@@ -179,7 +179,7 @@ impl Replica {
                 self.core.tell_all(ctx, &EpochBody::Change(epoch.number, change.clone()));
             }
         }
-        let uninformed = self.reconfiguration().uninformed(&ctx.peers);
+        let uninformed = self.reconfiguration().uninformed(&ctx.net);
         if !uninformed.is_empty() && self.epoch.handover.is_time_to_invite(ctx) {
             self.reconfiguration().invite(ctx, &uninformed, &self.genesis);
         }
@@ -197,7 +197,7 @@ impl Reconfiguration<'_> {
 
     /// Connected nodes that should be in this epoch, and are not known to be. Founders create the
     /// group by themselves.
-    pub(in crate::pbft) fn uninformed(self, peers: &PeerNodes) -> Vec<NodeId> {
+    pub(in crate::pbft) fn uninformed(self, net: &Network) -> Vec<NodeId> {
         let epoch = self.core.epoch();
         let next = self.next().into_iter().flat_map(|it| it.seats());
         let newcomers = next.filter(|it| !epoch.members.has(it)).map(|it| it.node);
@@ -206,7 +206,7 @@ impl Reconfiguration<'_> {
         let all =
             self.core.others().filter(|it| epoch.number > 0 && is_unheard(it)).chain(newcomers);
         all.filter(|it| is_absent(it) || !self.handover.informed.contains(it))
-            .filter(|it| peers.links.contains(it))
+            .filter(|it| net.links.contains(it))
             .filter(|_| self.core.has_seat())
             .collect()
     }
@@ -218,6 +218,6 @@ impl Reconfiguration<'_> {
             genesis: genesis.to_owned(),
             wanted: self.change().cloned().or_else(approvals),
         }));
-        nodes.iter().for_each(|to| ctx.send_members(&self.core.route(*to), &invitation));
+        nodes.iter().for_each(|to| ctx.net.send_members(&self.core.route(*to), &invitation));
     }
 }

@@ -24,7 +24,7 @@ pub(super) use state::EpochState;
 
 use super::{Replica, core::Core, log::Log, params, step::NO_PAYLOAD, stored};
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     io::{Lifecycle, Outputs},
     timers::Millis,
 };
@@ -85,9 +85,9 @@ impl Handover {
 }
 
 impl Core {
-    fn report_members(&self, peers: &mut PeerNodes, out: &mut Outputs) {
+    fn report_members(&self, net: &mut Network, out: &mut Outputs) {
         let nodes = self.epoch().members.nodes();
-        peers.may_lie.extend(&nodes);
+        net.may_lie.extend(&nodes);
         out.lifecycle.push(Lifecycle::Signers(self.group, nodes));
     }
 }
@@ -133,7 +133,7 @@ impl Replica {
         let is_newcomer = !self.core.is_member() && !self.membership.is_needless;
         self.epoch.handover.wanted = is_newcomer.then_some(ctx.now);
         if self.core.epoch().number > 0 {
-            self.core.report_members(&mut ctx.peers, &mut ctx.out);
+            self.core.report_members(&mut ctx.net, &mut ctx.out);
         }
         self.hand_over(ctx);
     }
@@ -180,7 +180,7 @@ impl Replica {
         let next = self.reconfiguration().next().cloned();
         let nodes = next.iter().flat_map(Roster::nodes);
         self.core.learners = nodes.filter(|it| !self.core.params.members().contains(*it)).collect();
-        ctx.peers.may_lie.extend(&self.core.learners);
+        ctx.net.may_lie.extend(&self.core.learners);
         if has_news {
             self.core.tell_all(ctx, &self.reconfiguration().ballots_frame(None));
         }
@@ -253,7 +253,7 @@ impl Replica {
         let params = Box::new(self.core.params.clone());
         self.core.trace(&mut ctx.records, || PbftFact::Began { params, epoch: number, base });
         self.carry_out(ctx, before, effects, &NO_PAYLOAD);
-        self.core.report_members(&mut ctx.peers, &mut ctx.out);
+        self.core.report_members(&mut ctx.net, &mut ctx.out);
         let members = operator::list(self.core.params.members().iter());
         let group = self.core.group;
         roadstead_base::group_info!(%group, epoch = number, %members, "membership changed");
@@ -268,9 +268,7 @@ impl Replica {
         }
         self.multicast_standing(ctx);
         // The first primary is chosen by its id, and may be the member that is down.
-        if self.core.votes()
-            && !self.core.leads()
-            && !ctx.peers.links.contains(&self.core.primary())
+        if self.core.votes() && !self.core.leads() && !ctx.net.links.contains(&self.core.primary())
         {
             self.step(ctx, Event::Impatient, &NO_PAYLOAD);
         }

@@ -159,7 +159,7 @@ impl<'a> Reconfiguration<'a> {
         }
         Epoch::all(&self.membership.epochs).try_for_each(|it| next.check_keys(&it.members))?;
         for node in next.nodes().into_iter().filter(|node| *node != self.core.state.id) {
-            if !ctx.options.addresses.contains_key(&node) && !ctx.peers.links.contains(&node) {
+            if !ctx.options.addresses.contains_key(&node) && !ctx.net.links.contains(&node) {
                 return Err(NotApproved::NoAddress(node));
             }
         }
