@@ -173,23 +173,13 @@ impl Context {
     ) {
         self.reports.counters.unknown +=
             u64::from(matches!(outcome, Outcome::Plain(Response::Unknown { .. })));
-        let ReplyTo::Local(token) = reply else {
-            return self.send_reply(leader, group, reply, outcome);
-        };
-        self.requests.finish_local(token);
-        if let Some(reason) = outcome.reason() {
-            self.out.reasons.insert(token, reason);
+        if let ReplyTo::Local(token) = reply {
+            self.requests.finish_local(token);
+            if let Some(reason) = outcome.reason() {
+                self.out.reasons.insert(token, reason);
+            }
+            return self.out.local.push((token, outcome.into()));
         }
-        self.out.local.push((token, outcome.into()));
-    }
-
-    fn send_reply(
-        &mut self,
-        leader: Option<NodeId>,
-        group: GroupId,
-        reply: ReplyTo,
-        outcome: Outcome,
-    ) {
         let (from, reason) = (self.options.node, outcome.reason());
         let response = Response::from(outcome).that_travels();
         match reply {

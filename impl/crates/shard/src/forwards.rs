@@ -55,32 +55,27 @@ impl Forwards {
         group: GroupId,
         bytes: usize,
         room: usize,
+        is_renewal: impl FnOnce() -> bool,
     ) -> Result<Lane, &'static str> {
         let control = self.quota.usage((group, Lane::Control));
+        // A renewal that finds no other lane may take the control lane.
+        let busy = |why| {
+            let max = Usage { items: limits.group_writes, bytes: SMALL_BYTES_MAX } + RENEWALS_ROOM;
+            let has_room = control.admits(bytes, max) && Lane::of_bytes(bytes) == Lane::Control;
+            if has_room && is_renewal() { Ok(Lane::Control) } else { Err(why) }
+        };
         let load = control + self.quota.usage((group, Lane::Bulk));
         let max = Usage { items: limits.group_writes, bytes: limits.group_write_bytes };
         if !load.admits(bytes, max) {
-            return Err("too many of this group's writes are being forwarded to the leader");
+            return busy("too many of this group's writes are being forwarded to the leader");
         }
         // The last share of the queue is kept for groups that have less than one under way.
         let share = limits.group_share_of_peer_queue();
         let kept = if load.bytes < share { 0 } else { share };
         match Lane::of_bytes(control.bytes + bytes) {
-            Lane::Bulk if room <= kept => Err("the connection to the leader is congested"),
+            Lane::Bulk if room <= kept => busy("the connection to the leader is congested"),
             lane => Ok(lane),
         }
-    }
-
-    /// Whether a renewal for which [`Self::lane_for`] has no lane may take the control lane.
-    pub(crate) fn has_room_for_renewal(
-        &self,
-        limits: &Limits,
-        group: GroupId,
-        bytes: usize,
-    ) -> bool {
-        let control = self.quota.usage((group, Lane::Control));
-        let max = Usage { items: limits.group_writes, bytes: SMALL_BYTES_MAX } + RENEWALS_ROOM;
-        control.admits(bytes, max) && Lane::of_bytes(bytes) == Lane::Control
     }
 
     /// A write has left, under a number that is new.

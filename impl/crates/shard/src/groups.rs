@@ -51,10 +51,7 @@ impl Groups {
         if self.slots.len() <= place {
             self.slots.resize_with(place + 1, || None);
         }
-        let slot = Slot::open(ctx, open);
-        if let Some(empty) = self.slots.get_mut(place) {
-            *empty = Some(Box::new(slot));
-        }
+        self.slots[place] = Some(Box::new(Slot::open(ctx, open)));
         Ok(())
     }
 
@@ -65,7 +62,7 @@ impl Groups {
         ctx.net.held.remove(&group);
         ctx.records.dispatched(|| Dispatched::Remove { group, incarnation });
         ctx.net.legacy.follow(group, None);
-        if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
+        if let Some(slot) = self.slot_mut(local) {
             slot.remove(ctx);
         }
     }
@@ -74,7 +71,7 @@ impl Groups {
     pub(crate) fn close(&mut self, ctx: &mut Context, group: GroupId) {
         let Ok((incarnation, local)) = self.registry.deregister(group) else { return };
         ctx.records.dispatched(|| Dispatched::Leave { group, incarnation });
-        if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
+        if let Some(slot) = self.slot_mut(local) {
             slot.remove(ctx);
         }
     }
@@ -131,8 +128,7 @@ impl Groups {
 
     /// Completions carry the incarnation, as frames do.
     pub(crate) fn is_current(&self, local: Local, incarnation: Incarnation) -> bool {
-        let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
-        slot.is_some_and(|slot| slot.key.incarnation == incarnation)
+        self.slot_at(local).is_some_and(|slot| slot.key.incarnation == incarnation)
     }
 
     pub(crate) fn running_at(&self, group: Local) -> Option<&Running> {

@@ -253,7 +253,8 @@ impl Intake {
         self.admit_above(self.floor, ctx, request, rejection);
     }
 
-    fn admit_above(
+    /// The same with another floor. Without one, a stale read sees this member as it is.
+    pub(crate) fn admit_above(
         &mut self,
         floor: Option<Index>,
         ctx: &mut Context,
@@ -288,16 +289,6 @@ impl Intake {
         } else {
             self.arrived.push(request);
         }
-    }
-
-    /// The same without the floor: a stale read sees this member as it is.
-    pub(crate) fn admit_as_is(
-        &mut self,
-        ctx: &mut Context,
-        request: Request,
-        rejection: Option<Rejection>,
-    ) {
-        self.admit_above(None, ctx, request, rejection);
     }
 
     /// A client has got the leader's answer as of `index`. The applier has entries through `given`.

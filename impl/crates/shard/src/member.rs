@@ -42,7 +42,10 @@ pub(crate) trait Member {
     /// Begins with what arrived in this turn.
     fn flush_arrived(&mut self, ctx: &mut Context);
     /// The group's large writes may be admitted now.
-    fn admit_large(&mut self, ctx: &mut Context);
+    fn admit_large(&mut self, ctx: &mut Context) {
+        self.intake().admit_large(ctx.now, &mut ctx.quotas);
+        self.flush_arrived(ctx);
+    }
     /// A frame of another member.
     fn frame(
         &mut self,

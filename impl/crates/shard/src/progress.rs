@@ -3,12 +3,12 @@
 use crate::{
     context::{Context, Quotas},
     growth::{self, Charges, Estimator},
-    io::Outputs,
+    io::{LogRead, Outputs, ReadFor},
     timers::Millis,
 };
-use roadstead_applier::{GroupKey, Work};
+use roadstead_applier::{GroupKey, StateEpoch, Work};
 use roadstead_base::state_machine::Rewrites;
-use roadstead_spec::{EntryId, Index, wire::body::DigestRequest};
+use roadstead_spec::{EntryId, GroupId, Index, wire::body::DigestRequest};
 use roadstead_store::entry::Entry;
 use std::collections::VecDeque;
 
@@ -159,8 +159,37 @@ impl Progress {
         ctx.out.job(key, Work::Apply { first, entries, answers_from });
     }
 
+    /// Asks the log reader for the next released entries, up to so many and so many bytes.
+    pub(crate) fn read(&mut self, out: &mut Outputs, key: GroupKey, count: u64, bytes_max: usize) {
+        self.reading = true;
+        let entries_max = count.min(self.released.0 - self.given.0) as usize;
+        let (purpose, from) = (ReadFor::Apply, self.given.next());
+        out.log_reads.push(LogRead { key, purpose, from, entries_max, bytes_max });
+    }
+
+    /// Whether the entries from `from` on are those that [`Self::read`] asked for. They are not if
+    /// a snapshot was installed meanwhile.
+    pub(crate) fn ends_read(&mut self, from: Index) -> bool {
+        from == self.given.next() && std::mem::take(&mut self.reading)
+    }
+
+    /// Has the applier install the staged snapshot, which covers the entries through `at`.
+    pub(crate) fn install(
+        &mut self,
+        out: &mut Outputs,
+        key: GroupKey,
+        epoch: StateEpoch,
+        at: Index,
+    ) {
+        out.job(key, Work::Install { epoch });
+        (self.released, self.given, self.reading) = (self.released.max(at), at, false);
+    }
+
     /// The applier is done through here.
-    pub(crate) fn done(&mut self, ctx: &mut Context, through: EntryId) {
+    pub(crate) fn done(&mut self, ctx: &mut Context, group: GroupId, through: EntryId) {
+        if ctx.reports.tells_applied {
+            ctx.out.applied.push((group, through.index));
+        }
         (self.applied, self.reported) = (self.applied.max(through), ctx.now);
         self.retry_at = None;
         while self.rewrites.end(&mut ctx.quotas.growth.applying, |last| *last <= through.index) {}

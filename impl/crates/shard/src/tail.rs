@@ -33,12 +33,11 @@ impl Tail {
         quotas.tail_bytes = others + self.bytes;
     }
 
-    /// Bytes that this tail may hold: what other groups leave of the node's limit.
-    pub(crate) fn room(&self, ctx: &Context) -> usize {
-        ctx.options
-            .limits
-            .log_cache_bytes
-            .saturating_sub(ctx.quotas.tail_bytes.saturating_sub(self.bytes))
+    /// [Evicts](Self::evict), down to what other groups leave of the node's limit.
+    pub(crate) fn trim(&mut self, ctx: &mut Context, safe: Index, forced: Index) {
+        let others = ctx.quotas.tail_bytes.saturating_sub(self.bytes);
+        let room = ctx.options.limits.log_cache_bytes.saturating_sub(others);
+        self.change(&mut ctx.quotas, |tail| tail.evict(safe, forced, room));
     }
 
     /// Adds entries from `first` on.

@@ -75,10 +75,7 @@ impl Context {
         let (number, bytes, room) =
             (self.numbers.next(), request.bytes(), self.net.bulk_room_left(to));
         let (forwarded, limits) = (&self.requests.forwarded, &self.options.limits);
-        let lane = forwarded.lane_for(limits, group, bytes, room).or_else(|why| {
-            let has_room = is_renewal && forwarded.has_room_for_renewal(limits, group, bytes);
-            if has_room { Ok(Lane::Control) } else { Err(why) }
-        });
+        let lane = forwarded.lane_for(limits, group, bytes, room, || is_renewal);
         // Credits must arrive in order, and their stream's window bounds them.
         let is_credit = matches!(purpose, Some(Purpose::Changes { .. }));
         let lane = if is_credit { Lane::Control } else { lane.map_err(Rejection::Busy)? };

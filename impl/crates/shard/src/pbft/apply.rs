@@ -1,13 +1,7 @@
 //! Finds the next committed entries for the state machine: in memory, or else by a read of the log.
 
 use super::catch_up::{SEGMENT_BYTES, SEGMENT_ENTRIES};
-use crate::{
-    context::Context,
-    io::{LogRead, Outputs, ReadFor},
-    progress::Progress,
-    signing::batch::whole,
-    tail::Tail,
-};
+use crate::{context::Context, io::Outputs, progress::Progress, signing::batch::whole, tail::Tail};
 use roadstead_applier::GroupKey;
 use roadstead_spec::{Index, wire::ENTRY_BYTES_MAX};
 use roadstead_store::entry::Entry;
@@ -23,7 +17,7 @@ pub(super) fn next_entries(
         return None;
     }
     let Some(entries) = tail.range(apply.given.next(), apply.released) else {
-        read(&mut ctx.out, key, apply, SEGMENT_BYTES);
+        apply.read(&mut ctx.out, key, SEGMENT_ENTRIES as u64, SEGMENT_BYTES);
         return None;
     };
     Some(entries.take(SEGMENT_ENTRIES).cloned().collect())
@@ -37,21 +31,13 @@ pub(super) fn on_log_read(
     from: Index,
     mut entries: Vec<Entry>,
 ) -> Option<Vec<Entry>> {
-    if !apply.reading || from != apply.given.next() {
+    if !apply.ends_read(from) {
         return None;
     }
-    apply.reading = false;
     entries.truncate((apply.released.0 + 1).saturating_sub(from.0) as usize);
     if whole(&entries) == 0 {
-        read(out, key, apply, ENTRY_BYTES_MAX as usize);
+        apply.read(out, key, SEGMENT_ENTRIES as u64, ENTRY_BYTES_MAX as usize);
         return None;
     }
     Some(entries)
-}
-
-fn read(out: &mut Outputs, key: GroupKey, apply: &mut Progress, bytes_max: usize) {
-    apply.reading = true;
-    let (purpose, from) = (ReadFor::Apply, apply.given.next());
-    let entries_max = SEGMENT_ENTRIES.min((apply.released.0 + 1 - from.0) as usize);
-    out.log_reads.push(LogRead { key, purpose, from, entries_max, bytes_max });
 }

@@ -124,15 +124,9 @@ impl Core {
         self.others().filter(|it| net.links.contains(it))
     }
 
-    /// Sends a small frame to those.
-    pub(super) fn multicast_control(&self, ctx: &mut Context, body: &PbftBody<'_>) {
-        let members = Vec::from_iter(self.connected(&ctx.net));
-        members.into_iter().for_each(|to| self.send(ctx, to, Lane::Control, body));
-    }
-
     /// Picks one of the connected members, round robin.
     pub(super) fn nth_connected(&self, net: &Network, nth: usize) -> Option<NodeId> {
-        let connected: Vec<NodeId> = self.others().filter(|it| net.links.contains(it)).collect();
+        let connected = Vec::from_iter(self.connected(net));
         connected.get(nth % connected.len().max(1)).copied()
     }
 

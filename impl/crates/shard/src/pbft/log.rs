@@ -297,7 +297,6 @@ impl Log {
     /// Drops applied entries from memory.
     pub(super) fn evict(&mut self, ctx: &mut Context, applied: Index, is_busy: bool) {
         let unneeded = applied.0.saturating_sub(if is_busy { RECENT_ENTRIES } else { 0 });
-        let room = self.tail.room(ctx);
-        self.tail.change(&mut ctx.quotas, |tail| tail.evict(Index(unneeded), applied, room));
+        self.tail.trim(ctx, Index(unneeded), applied);
     }
 }

@@ -50,11 +50,6 @@ impl Member for Replica {
         self.settle(ctx);
     }
 
-    fn admit_large(&mut self, ctx: &mut Context) {
-        self.clients.intake.admit_large(ctx.now, &mut ctx.quotas);
-        self.flush_arrived(ctx);
-    }
-
     fn frame(
         &mut self,
         ctx: &mut Context,
@@ -92,10 +87,7 @@ impl Member for Replica {
         match outcome {
             Outcome::Applied { through, answers, content } => {
                 core.trace(&mut ctx.records, || PbftFact::Applied(content));
-                self.apply.done(ctx, through);
-                if ctx.reports.tells_applied {
-                    ctx.out.applied.push((core.group, through.index));
-                }
+                self.apply.done(ctx, core.group, through);
                 self.clients.on_applied(ctx, core, &self.log.tail, through, answers);
                 self.clients.intake.run_reads(ctx, self.apply.given);
                 self.clients.flush(ctx, core, &self.peers, &mut self.epoch.batcher);
@@ -131,10 +123,7 @@ impl Member for Replica {
             }
             Outcome::Installed { applied, .. } => {
                 core.trace(&mut ctx.records, || PbftFact::Installed(applied));
-                self.apply.done(ctx, applied);
-                if ctx.reports.tells_applied {
-                    ctx.out.applied.push((core.group, applied.index));
-                }
+                self.apply.done(ctx, core.group, applied);
             }
             Outcome::SnapshotOpened { transfer, .. } => {
                 if self.checkpoints.is_hashing(Snapshot(transfer.number)) {

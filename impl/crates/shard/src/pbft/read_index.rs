@@ -67,7 +67,7 @@ impl Round {
         if self.sent.is_none_or(|at| ctx.now.since(at) >= ctx.election_ms() / 2) {
             self.sent = Some(ctx.now);
             self.record(core.state.id, read::reported(&core.state));
-            core.multicast_control(ctx, &PbftBody::ReadIndex { nonce: self.nonce });
+            core.multicast(ctx, &PbftBody::ReadIndex { nonce: self.nonce });
         }
     }
 }

@@ -236,10 +236,7 @@ impl Replica {
                     self.release_entries(ctx);
                 }
                 Action::Installed { at } => {
-                    ctx.out.job(self.core.key, Work::Install { epoch: self.state_epoch });
-                    self.apply.released = self.apply.released.max(at.index);
-                    self.apply.given = at.index;
-                    self.apply.reading = false;
+                    self.apply.install(&mut ctx.out, self.core.key, self.state_epoch, at.index);
                     self.checkpoints.durable = at;
                     self.pump_apply(ctx);
                 }

@@ -17,10 +17,7 @@ use roadstead_base::{
 };
 use roadstead_spec::{
     Index, NodeId,
-    wire::{
-        Lane,
-        body::{Consistency, Forward, RelayKind},
-    },
+    wire::body::{Consistency, Forward, RelayKind},
 };
 use roadstead_store::space::Room;
 
@@ -112,7 +109,7 @@ impl Admission<'_> {
         let cannot_catch_up =
             || ctx.requests.relayed.index(core.group).is_some() && is_cut_off(&ctx.net, core);
         if is_about_itself && (matches!(self.lag, Level::Behind(_)) || cannot_catch_up()) {
-            intake.admit_as_is(ctx, request, rejection);
+            intake.admit_above(None, ctx, request, rejection);
         } else {
             intake.admit(ctx, request, rejection);
         }
@@ -178,10 +175,8 @@ fn send_to_leader(
         legacy::forward(ctx, to, number, command)?
     } else {
         let (limits, room) = (&ctx.options.limits, ctx.net.bulk_room_left(to));
-        let lane = ctx.requests.forwarded.lane_for(limits, group, bytes, room).or_else(|why| {
-            let has_room = ctx.requests.forwarded.has_room_for_renewal(limits, group, bytes);
-            if has_room && intake.is_renewal(request) { Ok(Lane::Control) } else { Err(why) }
-        })?;
+        let is_renewal = || intake.is_renewal(request);
+        let lane = ctx.requests.forwarded.lane_for(limits, group, bytes, room, is_renewal)?;
         let forward = Forward {
             origin_boot: ctx.options.boot,
             request: number,

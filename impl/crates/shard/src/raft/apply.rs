@@ -4,11 +4,10 @@ use super::core::Core;
 use crate::{
     context::Context,
     intake::Intake,
-    io::{LogRead, ReadFor},
     progress::{Progress, weight},
     tail::Tail,
 };
-use roadstead_applier::{StateEpoch, Work};
+use roadstead_applier::StateEpoch;
 use roadstead_base::env::batch_size;
 use roadstead_spec::Index;
 use roadstead_store::entry::Entry;
@@ -38,14 +37,8 @@ impl Applying<'_> {
             let first = self.apply.given.next();
             let last = self.apply.released.min(self.apply.given.plus(APPLY_ENTRIES_MAX));
             let Some(entries) = self.tail.range(first, last) else {
-                self.apply.reading = true;
-                return ctx.out.log_reads.push(LogRead {
-                    key: self.core.key,
-                    purpose: ReadFor::Apply,
-                    from: first,
-                    entries_max: APPLY_ENTRIES_MAX.min(last.0 + 1 - first.0) as usize,
-                    bytes_max: batch_size(512, APPLY_BYTES_MAX),
-                });
+                let bytes_max = batch_size(512, APPLY_BYTES_MAX);
+                return self.apply.read(&mut ctx.out, self.core.key, APPLY_ENTRIES_MAX, bytes_max);
             };
             let mut bytes = 0;
             let fits = |entry: &&Entry| {
@@ -61,10 +54,9 @@ impl Applying<'_> {
 
     /// The log reader returned entries.
     pub(super) fn on_read(&mut self, ctx: &mut Context, from: Index, entries: Vec<Entry>) {
-        if !self.apply.reading || from != self.apply.given.next() {
-            return; // a snapshot was installed meanwhile
+        if !self.apply.ends_read(from) {
+            return;
         }
-        self.apply.reading = false;
         let terms_match = (from.0..)
             .zip(&entries)
             .all(|(index, entry)| self.core.term_at(Index(index)) == Some(entry.term));
@@ -81,10 +73,7 @@ impl Applying<'_> {
 
     /// Switches the state machine to the snapshot in `epoch`, which covers entries through `at`.
     pub(super) fn install(&mut self, ctx: &mut Context, epoch: StateEpoch, at: Index) {
-        ctx.out.job(self.core.key, Work::Install { epoch });
-        self.apply.released = self.apply.released.max(at);
-        self.apply.given = at;
-        self.apply.reading = false;
+        self.apply.install(&mut ctx.out, self.core.key, epoch, at);
         self.intake.run_reads(ctx, at);
         self.pump(ctx);
     }

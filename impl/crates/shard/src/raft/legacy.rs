@@ -114,6 +114,7 @@ pub(crate) fn forward(
         GroupId::DEFAULT,
         command.len(),
         usize::MAX,
+        || false,
     )?;
     let ends = Ends::nodes(ctx.options.node, to);
     let encode = |out: &mut Vec<u8>| Asked::encode_write(ends, number, command, out);

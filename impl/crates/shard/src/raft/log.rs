@@ -71,8 +71,7 @@ impl Log {
         let needed = core.state.as_leader().map_or(applied, |leader| {
             leader.peers.iter().map(|(_, progress)| progress.matched).min().unwrap_or(applied)
         });
-        let room = self.tail.room(ctx);
-        self.tail.change(&mut ctx.quotas, |tail| tail.evict(applied.min(needed), applied, room));
+        self.tail.trim(ctx, applied.min(needed), applied);
     }
 
     /// Whether a snapshot through `at` is worthwhile: enough entries follow the last one, or the

@@ -58,11 +58,6 @@ impl Member for Replica {
         }
     }
 
-    fn admit_large(&mut self, ctx: &mut Context) {
-        self.intake.admit_large(ctx.now, &mut ctx.quotas);
-        self.flush_arrived(ctx);
-    }
-
     fn frame(
         &mut self,
         ctx: &mut Context,
@@ -461,10 +456,7 @@ impl Replica {
     }
 
     fn applied(&mut self, ctx: &mut Context, through: EntryId, answers: Vec<(Index, Answer)>) {
-        self.apply.done(ctx, through);
-        if ctx.reports.tells_applied {
-            ctx.out.applied.push((self.core.group, through.index));
-        }
+        self.apply.done(ctx, self.core.group, through);
         if self.proposals.len() > 0 {
             self.cadence.on_write(ctx, self.core.key.local);
         }

@@ -211,13 +211,13 @@ impl Reconfiguration<'_> {
             .collect()
     }
 
-    fn invite(self, ctx: &mut Context, nodes: &[NodeId], genesis: &str) {
+    fn invite(self, ctx: &mut Context, invited: &[NodeId], genesis: &str) {
         let approvals = || Some(self.handover.ballots.resolution(Stage::Approve, self.next()?));
         let invitation = Members::InviteToEpoch(Box::new(EpochInvitation {
             epochs: self.membership.epochs.clone(),
             genesis: genesis.to_owned(),
             wanted: self.change().cloned().or_else(approvals),
         }));
-        nodes.iter().for_each(|to| ctx.net.send_members(&self.core.route(*to), &invitation));
+        invited.iter().for_each(|to| ctx.net.send_members(&self.core.route(*to), &invitation));
     }
 }
