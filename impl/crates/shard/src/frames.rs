@@ -141,7 +141,7 @@ impl FrameHandler<'_> {
             Unroutable::NoSuchGroup(_) => self.ctx.reports.counters.no_such_group += 1,
             Unroutable::WrongIncarnation { .. } => self.ctx.reports.counters.wrong_incarnation += 1,
         }
-        self.announcements.tell_if_superseded(self.ctx, peer, group, incarnation);
+        self.announcements.tell_if_superseded(&mut self.ctx.net, peer, group, incarnation);
         let route = Route { from: self.ctx.options.node, to: peer, group, incarnation };
         let answer = NotTaken { refused: header.message_type, index: header.index };
         self.ctx.net.send(peer, Lane::Control, |out| answer.encode_no_such_group(&route, out));

@@ -195,7 +195,7 @@ impl Groups {
         if let Some(reason) = broken {
             slot.fail(ctx, reason);
         }
-        slot.report(ctx);
+        slot.report(&mut ctx.reports, &mut ctx.sleepers);
     }
 
     pub(crate) fn for_each(

@@ -33,7 +33,7 @@ impl Shard {
             Input::PeerUp(peer) => {
                 self.ctx.net.links.insert(peer);
                 self.ctx.net.nodes.liveness.doubt(peer);
-                self.announcements.announce(&mut self.ctx, peer);
+                self.announcements.announce(&mut self.ctx.net, peer);
                 let leads = self.reports().counts().leading > 0;
                 self.ctx.leadership.targets.up(self.ctx.now, peer, leads);
                 self.groups

@@ -188,7 +188,7 @@ impl Shard {
             self.tick();
         }
         self.groups.run_transfers(&mut self.ctx);
-        self.announcements.poll(&mut self.ctx);
+        self.announcements.poll(self.ctx.now, &self.ctx.options, &mut self.ctx.net);
         self.shutdown.poll(&mut self.ctx, &mut self.groups);
         self.checkpoint.poll(&mut self.ctx, &self.log_budget);
         self.ctx.net.legacy.flush(self.ctx.options.node, &mut self.ctx.out);

@@ -17,7 +17,7 @@ const REBALANCED_MAX: usize = 10;
 pub(crate) fn tick(ctx: &mut Context, groups: &mut Groups) {
     let (has_settled, has_news) = (priorities::tick(ctx), partitions::report_links(ctx));
     if has_settled || has_news {
-        groups.check_all_sleepers(ctx);
+        groups.check_all_sleepers(&mut ctx.sleepers);
     }
     if ctx.leadership.is_stopping {
         return;

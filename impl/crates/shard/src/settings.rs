@@ -41,7 +41,7 @@ impl Shard {
     /// The disk has so much room from now on.
     pub fn set_room(&mut self, now: Millis, room: Room) {
         self.ctx.space.set(now, room);
-        self.groups.check_all_sleepers(&mut self.ctx);
+        self.groups.check_all_sleepers(&mut self.ctx.sleepers);
     }
 
     /// The disk has so many free bytes beyond its reserve.
@@ -57,7 +57,7 @@ impl Shard {
     /// The states of all groups together have shrunk to so many bytes: the logs follow.
     pub fn state_shrank(&mut self, now: Millis, bytes: u64) {
         self.ctx.space.state_shrank(now, bytes);
-        self.groups.check_all_sleepers(&mut self.ctx);
+        self.groups.check_all_sleepers(&mut self.ctx.sleepers);
         self.checkpoint.wanted = true;
     }
 
@@ -100,13 +100,13 @@ impl Shard {
 
     /// These addresses go to all peers that are connected, and to each one that connects.
     pub fn share_addresses(&mut self, addresses: Vec<(NodeId, Address)>) {
-        self.announcements.share(&mut self.ctx, addresses);
+        self.announcements.share(self.ctx.now, &self.ctx.options, &mut self.ctx.net, addresses);
     }
 
     /// Sets this node's priority in one Raft group, or in all that have none of their own.
     pub fn set_priority(&mut self, group: Option<GroupId>, priority: u8) {
         self.ctx.leadership.priorities.own.set(group, priority);
         self.ctx.leadership.priorities.are_used |= priority != DEFAULT;
-        self.groups.check_all_sleepers(&mut self.ctx);
+        self.groups.check_all_sleepers(&mut self.ctx.sleepers);
     }
 }

@@ -5,12 +5,14 @@ mod quiet;
 use crate::{
     classifier::Classifier,
     condition::{Condition, Trouble, UNKNOWN_LINEAGE},
-    context::Context,
+    context::{Context, Reports},
     growth::Estimator,
     halt::{Halt, NotStarted},
-    io::Lifecycle,
+    io::{Lifecycle, Outputs},
     member::{Member, Opening},
-    pbft, raft,
+    pbft,
+    quiet::Sleepers,
+    raft,
     timers::Millis,
 };
 use quiet::Sleep;
@@ -148,7 +150,7 @@ impl Slot {
         let mut has_database = false;
         let phase = match (recovered, machine) {
             (Ok(recovered), _) if recovered.has_met_nuraft(record.protocol) => {
-                fail(ctx, &record, Halt::MetNuRaft)
+                fail(&mut ctx.out, &record, Halt::MetNuRaft)
             }
             (Ok(recovered), Ok(mut machine)) => {
                 has_database = roadstead_applier::prepare(&mut *machine, &record, recovered.last);
@@ -157,7 +159,7 @@ impl Slot {
                 ctx.out.job(key, Work::Open { machine, epoch, log_base: recovered.base.index });
                 Phase::Opening(Box::new(Opening { recovered, size, epoch, classifier, estimator }))
             }
-            (Err(reason), _) | (_, Err(reason)) => fail(ctx, &record, reason),
+            (Err(reason), _) | (_, Err(reason)) => fail(&mut ctx.out, &record, reason),
         };
         let sleep = Sleep::default();
         let mut slot = Self {
@@ -172,12 +174,12 @@ impl Slot {
             reported: None,
             reported_bytes: 0,
         };
-        slot.report(ctx);
+        slot.report(&mut ctx.reports, &mut ctx.sleepers);
         slot
     }
 
     /// Reports the member's condition if it has changed.
-    pub(crate) fn report(&mut self, ctx: &mut Context) {
+    pub(crate) fn report(&mut self, reports: &mut Reports, sleepers: &mut Sleepers) {
         let out = |trouble| {
             Some(Condition {
                 trouble: Some(trouble),
@@ -197,9 +199,9 @@ impl Slot {
             Phase::Removing => None,
         };
         if std::mem::replace(&mut self.reported, condition) != condition {
-            ctx.reports.conditions.insert(self.record.group, condition);
+            reports.conditions.insert(self.record.group, condition);
             let is_leaderless = condition.is_some_and(|it| it.leader.is_none());
-            ctx.sleepers.set_leaderless(self.key.local, is_leaderless);
+            sleepers.set_leaderless(self.key.local, is_leaderless);
         }
     }
 
@@ -260,9 +262,9 @@ impl Slot {
                 ctx.sleepers.awake.insert(self.key.local);
                 Phase::Running(running)
             }
-            Err(reason) => fail(ctx, &self.record, reason),
+            Err(reason) => fail(&mut ctx.out, &self.record, reason),
         };
-        self.report(ctx);
+        self.report(&mut ctx.reports, &mut ctx.sleepers);
     }
 
     /// The data folder may hold less than this member has acknowledged, and has stored that.
@@ -281,15 +283,15 @@ impl Slot {
             ctx.dump(|| format!("group {} stopped: {reason}", self.record.group));
         }
         self.stop(ctx, &Rejection::GroupFailed(reason.to_string()));
-        self.phase = fail(ctx, &self.record, reason);
-        self.report(ctx);
+        self.phase = fail(&mut ctx.out, &self.record, reason);
+        self.report(&mut ctx.reports, &mut ctx.sleepers);
     }
 
     /// Removes the group: whoever waits is answered.
     pub(crate) fn remove(&mut self, ctx: &mut Context) {
         self.stop(ctx, &Rejection::NoSuchGroup);
         self.phase = Phase::Removing;
-        self.report(ctx);
+        self.report(&mut ctx.reports, &mut ctx.sleepers);
     }
 
     fn stop(&mut self, ctx: &mut Context, rejection: &Rejection) {
@@ -341,13 +343,13 @@ impl Slot {
     }
 }
 
-fn fail(ctx: &mut Context, record: &GroupRecord, reason: impl Into<Halt>) -> Phase {
+fn fail(out: &mut Outputs, record: &GroupRecord, reason: impl Into<Halt>) -> Phase {
     let reason = reason.into();
     tracing::error!(
         group = %record.group,
         %reason,
         "the group has stopped on this node; other groups keep running"
     );
-    ctx.out.lifecycle.push(Lifecycle::Failed(record.group, reason.to_string()));
+    out.lifecycle.push(Lifecycle::Failed(record.group, reason.to_string()));
     Phase::Failed(reason)
 }

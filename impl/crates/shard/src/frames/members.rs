@@ -49,9 +49,12 @@ impl FrameHandler<'_> {
             Ok((incarnation, message)) => {
                 match self.groups.registry.route(group, incarnation, self.ctx.now.0) {
                     Ok(&local) => self.on_members(local, from, message),
-                    Err(_) if message == Members::Ask => {
-                        self.announcements.tell_if_superseded(self.ctx, from, group, incarnation)
-                    }
+                    Err(_) if message == Members::Ask => self.announcements.tell_if_superseded(
+                        &mut self.ctx.net,
+                        from,
+                        group,
+                        incarnation,
+                    ),
                     Err(_) => {}
                 }
             }
@@ -78,7 +81,7 @@ impl FrameHandler<'_> {
         if let Phase::Running(Running::Raft(it)) = &mut slot.phase {
             it.membership.invite(self.ctx, &it.core, peer, &slot.record);
         }
-        self.announcements.tell_all_superseded(self.ctx, peer, slot.record.group);
+        self.announcements.tell_all_superseded(&mut self.ctx.net, peer, slot.record.group);
     }
 
     /// Whether a peer is a member of a Raft group of this node, which believes it anyway.

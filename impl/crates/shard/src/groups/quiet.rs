@@ -1,7 +1,7 @@
 //! Brings events and news of the nodes to the groups that [sleep](crate::quiet).
 
 use super::Groups;
-use crate::{context::Context, member::Member, pace::LOOKS_MAX};
+use crate::{context::Context, member::Member, pace::LOOKS_MAX, quiet::Sleepers};
 use roadstead_base::env::batch_size;
 use roadstead_spec::{
     NodeId,
@@ -64,8 +64,8 @@ impl Groups {
     }
 
     /// Something has changed on this node that may concern every group.
-    pub(crate) fn check_all_sleepers(&self, ctx: &mut Context) {
-        ctx.sleepers.sweep.1 = self.slots.len();
+    pub(crate) fn check_all_sleepers(&self, sleepers: &mut Sleepers) {
+        sleepers.sweep.1 = self.slots.len();
     }
 
     /// Once per tick: wakes the groups that news of the nodes concerns. A sweep goes on where it is
@@ -73,7 +73,7 @@ impl Groups {
     pub(crate) fn sweep_sleepers(&mut self, ctx: &mut Context) {
         let version = ctx.net.nodes.liveness.version();
         if std::mem::replace(&mut ctx.sleepers.version, version) != version {
-            self.check_all_sleepers(ctx);
+            self.check_all_sleepers(&mut ctx.sleepers);
         }
         let awake_max = ctx.sleepers.awake.len() + batch_size(1, WAKES_MAX);
         let left_min = ctx.sleepers.sweep.1.saturating_sub(LOOKS_MAX);

@@ -100,7 +100,7 @@ impl InFlight {
         if extends {
             self.fetch = Fetch { after, wanted: Some(self.claimed), signature_only: false };
             (self.timer, self.replies) = (FetchTimer::new(ctx.now), REPLIES_MAX);
-            core.send(ctx, self.source, Lane::Control, &PbftBody::Fetch(self.fetch));
+            core.send(&mut ctx.net, self.source, Lane::Control, &PbftBody::Fetch(self.fetch));
         }
         extends
     }
@@ -278,11 +278,11 @@ impl CatchUp {
         self.last = Some((source, since, false));
         tracing::debug!(group = %core.group, %source, after = %fetch.after, "fetching entries");
         ctx.transfers.sent(id(core, core.state.id), FETCH_BYTES);
-        core.send(ctx, source, Lane::Control, &PbftBody::Fetch(fetch));
+        core.send(&mut ctx.net, source, Lane::Control, &PbftBody::Fetch(fetch));
         if wanted.is_none() {
             let body = PbftBody::Fetch(Fetch { signature_only: true, ..fetch });
             for other in core.others().filter(|other| *other != source) {
-                core.send(ctx, other, Lane::Control, &body);
+                core.send(&mut ctx.net, other, Lane::Control, &body);
             }
         }
     }
@@ -341,7 +341,7 @@ impl CatchUp {
                 it.fetch = Fetch { after: it.received.after, wanted: None, signature_only: true };
                 it.proof = Proof::default();
                 it.timer = FetchTimer::new(ctx.now);
-                core.multicast(ctx, &PbftBody::Fetch(it.fetch));
+                core.multicast(&mut ctx.net, &PbftBody::Fetch(it.fetch));
             } else if self.by_segments
                 || it.replies >= REPLIES_MAX
                 || bytes_of(&it.received.entries) > REPLY_BYTES_MAX
@@ -349,7 +349,7 @@ impl CatchUp {
                 self.in_flight = None;
             } else {
                 it.replies += 1;
-                core.send(ctx, from, Lane::Control, &PbftBody::Fetch(it.fetch));
+                core.send(&mut ctx.net, from, Lane::Control, &PbftBody::Fetch(it.fetch));
             }
         }
     }

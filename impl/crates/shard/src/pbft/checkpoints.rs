@@ -214,7 +214,7 @@ impl Checkpoints {
         let state = StateDigest { bytes, hash: hash.finish() };
         let signature = core.signer.sign(&Statement::checkpoint(at, view, state));
         let vote = Checkpoint { at, view, state, signature };
-        core.announce(ctx, &PbftBody::Checkpoint(vote));
+        core.announce(&mut ctx.net, &PbftBody::Checkpoint(vote));
         Some(vote)
     }
 
@@ -271,7 +271,7 @@ impl Checkpoints {
         let beyond = self.retained.limit(Index(covered.0.saturating_sub(keep)));
         let through = self.discardable(ctx, log, covered).max(beyond);
         if through >= log.first {
-            log.compact(ctx, through, core.state.log.last().index);
+            log.compact(&mut ctx.out, through, core.state.log.last().index);
         }
     }
 

@@ -11,9 +11,10 @@ use super::{
     time::{self, Expiries},
 };
 use crate::{
-    context::Context,
+    context::{Context, Network},
     intake::{EXPIRED, Intake},
     io::{Operation, ReplyTo, Request},
+    options::ShardOptions,
     progress::Progress,
     signing::batch::{bundle, bytes_of, pack},
     tail::Tail,
@@ -181,17 +182,17 @@ impl Clients {
         if core.leads() {
             batcher.push_own(ctx, core, bundle);
         } else {
-            self.send_bundle(ctx, core, &[core.primary()], &bundle);
+            self.send_bundle(&mut ctx.net, core, &[core.primary()], &bundle);
         }
     }
 
     /// Sends a bundle by a lane on which it does not overtake a large one of this node, which would
     /// then have to be signed and sent anew.
-    pub(super) fn send_bundle(&self, ctx: &mut Context, core: &Core, to: &[NodeId], it: &[Entry]) {
+    pub(super) fn send_bundle(&self, net: &mut Network, core: &Core, to: &[NodeId], it: &[Entry]) {
         let packed = pack(it);
         let in_flight = self.bundles.unlogged().map(bytes_of);
         let lane = Lane::of_bytes(in_flight.fold(packed.len(), usize::max));
-        to.iter().for_each(|to| core.send(ctx, *to, lane, &PbftBody::Requests(&packed)));
+        to.iter().for_each(|to| core.send(net, *to, lane, &PbftBody::Requests(&packed)));
     }
 
     /// The primary is new, or newly connected: it gets the bundles that are not in the log.
@@ -201,10 +202,10 @@ impl Clients {
     }
 
     /// The primary may not hear this node: asks all others to relay its bundles.
-    pub(super) fn multicast(&self, ctx: &mut Context, core: &Core) {
+    pub(super) fn multicast(&self, options: &ShardOptions, net: &mut Network, core: &Core) {
         for bundle in self.bundles.unlogged().filter(|_| self.is_current(core)) {
             let bytes = bundle.iter().map(|entry| entry.payload.len()).sum();
-            self.send_bundle(ctx, core, &retransmit_to(ctx, core, bytes), bundle);
+            self.send_bundle(net, core, &retransmit_to(options, net, core, bytes), bundle);
         }
     }
 

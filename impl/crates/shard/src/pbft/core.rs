@@ -2,7 +2,7 @@
 //! [`Core::step`] and a [change of the members](super::epochs) change it.
 
 use crate::{
-    context::{Context, Network},
+    context::Network,
     options::ShardOptions,
     outgoing::encoded,
     signing::{check::Check, signer::Signer},
@@ -131,22 +131,22 @@ impl Core {
     }
 
     /// Sends a frame, or drops it if there is no connection: retransmission covers the loss.
-    pub(super) fn send(&self, ctx: &mut Context, to: NodeId, lane: Lane, body: &PbftBody<'_>) {
-        if ctx.net.links.contains(&to) {
-            ctx.net.messages_sent += 1;
-            encoded(body.encode(&self.route(to), ctx.net.frames.to(to, lane)));
+    pub(super) fn send(&self, net: &mut Network, to: NodeId, lane: Lane, body: &PbftBody<'_>) {
+        if net.links.contains(&to) {
+            net.messages_sent += 1;
+            encoded(body.encode(&self.route(to), net.frames.to(to, lane)));
         }
     }
 
     /// Sends a small frame to all other members, and to the learners.
-    pub(super) fn announce(&self, ctx: &mut Context, body: &PbftBody<'_>) {
-        self.multicast(ctx, body);
-        self.learners.iter().for_each(|to| self.send(ctx, *to, Lane::Control, body));
+    pub(super) fn announce(&self, net: &mut Network, body: &PbftBody<'_>) {
+        self.multicast(net, body);
+        self.learners.iter().for_each(|to| self.send(net, *to, Lane::Control, body));
     }
 
     /// Sends a small frame to all other members.
-    pub(super) fn multicast(&self, ctx: &mut Context, body: &PbftBody<'_>) {
-        self.others().for_each(|to| self.send(ctx, to, Lane::Control, body));
+    pub(super) fn multicast(&self, net: &mut Network, body: &PbftBody<'_>) {
+        self.others().for_each(|to| self.send(net, to, Lane::Control, body));
     }
 
     /// The check of a message without entries that came from its signer.

@@ -5,7 +5,10 @@
 //! multicasts the pair. The faulty primary stays a member until operators replace it.
 
 use super::{core::Core, epochs::Membership, log::Log, params};
-use crate::{context::Context, signing::signer::Statement};
+use crate::{
+    context::{Context, Network},
+    signing::signer::Statement,
+};
 use roadstead_base::api_types::Equivocation;
 use roadstead_spec::{
     Index,
@@ -28,9 +31,9 @@ impl Evidence {
         self.0.push_back(proposal);
     }
 
-    pub(super) fn on_truncate(&self, ctx: &mut Context, core: &Core, from: Index) {
+    pub(super) fn on_truncate(&self, net: &mut Network, core: &Core, from: Index) {
         if let Some(cut) = self.0.iter().rfind(|it| it.prev.index < from && from <= it.end.index) {
-            core.multicast(ctx, &PbftBody::Proposals(*cut, None));
+            core.multicast(net, &PbftBody::Proposals(*cut, None));
         }
     }
 
@@ -62,7 +65,7 @@ impl Evidence {
             tracing::error!(group = %core.group, member = %by, view = %one.view, "{advice}");
             log.record.evidence.push([one, other]);
             log.save_record(&mut ctx.out);
-            core.multicast(ctx, &PbftBody::Proposals(one, Some(Box::new(other))));
+            core.multicast(&mut ctx.net, &PbftBody::Proposals(one, Some(Box::new(other))));
         }
     }
 }

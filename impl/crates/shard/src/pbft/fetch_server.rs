@@ -6,7 +6,7 @@ use super::{
     log::Log,
 };
 use crate::{
-    context::Context,
+    context::{Context, Network},
     io::{LogRead, Outputs, ReadFor},
     signing::{
         batch::{link, pack, unpack},
@@ -56,7 +56,7 @@ impl FetchServer {
             if is_truncated && after >= truncated.after {
                 let Ok(entries) = unpack(&truncated.packed) else { return };
                 let entries = entries.iter().skip((after.0 - truncated.after.0) as usize);
-                return job.reply(ctx, core, None, first_segment(entries));
+                return job.reply(&mut ctx.net, core, None, first_segment(entries));
             }
             let is_here = wanted.index < log.chain.committed().index || log.chain.holds(wanted);
             if !is_here && !is_truncated {
@@ -64,7 +64,7 @@ impl FetchServer {
             }
             let last = if is_truncated { truncated.after } else { wanted.index };
             if let Some(entries) = log.tail.range(after.next(), last) {
-                return job.reply(ctx, core, None, first_segment(entries));
+                return job.reply(&mut ctx.net, core, None, first_segment(entries));
             }
         }
         if !self.0.contains_key(&to) {
@@ -96,11 +96,11 @@ impl FetchServer {
         if read.is_empty() {
             return;
         } else if let Some(wanted) = job.fetch.wanted {
-            return job.reply(ctx, core, None, read.iter().take(through(wanted)));
+            return job.reply(&mut ctx.net, core, None, read.iter().take(through(wanted)));
         }
         match job.segment_end(log.proved, read) {
-            Some(end) if job.fetch.signature_only => job.reply(ctx, core, Some(end), []),
-            Some(end) => job.reply(ctx, core, Some(end), &read[..through(end)]),
+            Some(end) if job.fetch.signature_only => job.reply(&mut ctx.net, core, Some(end), []),
+            Some(end) => job.reply(&mut ctx.net, core, Some(end), &read[..through(end)]),
             None if job.first_only => {}
             None => self.read(&mut ctx.out, core, Job { first_only: true, ..job }),
         }
@@ -125,7 +125,7 @@ impl Job {
     /// Sends entries, and signs that the log is `committed` through there.
     fn reply<'a>(
         self,
-        ctx: &mut Context,
+        net: &mut Network,
         core: &Core,
         committed: Option<Position>,
         entries: impl IntoIterator<Item = &'a Entry>,
@@ -134,7 +134,7 @@ impl Job {
         let (Fetch { after, wanted, .. }, packed) = (self.fetch, pack(entries));
         let reply = Entries { after, wanted, committed, entries: &packed };
         let lane = Lane::of_bytes(packed.len());
-        if lane == Lane::Bulk && ctx.net.has_bulk_room(self.to) {
+        if lane == Lane::Bulk && net.has_bulk_room(self.to) {
             // An empty reply overtakes the entries, and says that they are on their way.
             let notice = Entries {
                 after: Index(after.0 | NOTICE),
@@ -142,15 +142,15 @@ impl Job {
                 committed: None,
                 entries: &pack([]),
             };
-            core.send(ctx, self.to, Lane::Control, &PbftBody::Entries(notice));
+            core.send(net, self.to, Lane::Control, &PbftBody::Entries(notice));
         }
         if lane == Lane::Control {
-            return core.send(ctx, self.to, lane, &PbftBody::Entries(reply));
+            return core.send(net, self.to, lane, &PbftBody::Entries(reply));
         }
         for (number, entries) in packed.chunks(PART_BYTES).enumerate() {
             let (reply, offset) = (Entries { entries, ..reply }, number * PART_BYTES);
             let done = offset + entries.len() == packed.len();
-            core.send(ctx, self.to, lane, &PbftBody::Part { reply, offset: offset as u64, done });
+            core.send(net, self.to, lane, &PbftBody::Part { reply, offset: offset as u64, done });
         }
     }
 }

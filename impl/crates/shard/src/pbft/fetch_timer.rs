@@ -79,7 +79,7 @@ impl FetchTimer {
         if is_due && !self.has_pong && !(self.is_announced && self.has_any_pong) {
             let number = self.ping.map_or_else(|| ctx.numbers.next(), |(number, _)| number);
             self.ping = Some((number, ctx.now));
-            core.multicast(ctx, &PbftBody::Ping(number));
+            core.multicast(&mut ctx.net, &PbftBody::Ping(number));
         }
     }
 }

@@ -90,7 +90,7 @@ impl Transferring<'_> {
             && self.leadership.is_new(&core.params, core.view(), view, target)
             && core.signer.has_signed(Paper::primary(&core.params, view), &statement, &signature)
         {
-            core.multicast(ctx, &PbftBody::Transfer { view, target, signature });
+            core.multicast(&mut ctx.net, &PbftBody::Transfer { view, target, signature });
             let (clock, owes_checkpoint) = (self.clock(ctx), self.owes_checkpoint(ctx));
             self.leadership.on_request(&core.state, (view, target), clock, owes_checkpoint);
         }

@@ -161,8 +161,8 @@ impl Log {
         self.submit(out, self.last_save, write);
     }
 
-    pub(super) fn save_members(&mut self, ctx: &mut Context, members: Bytes) -> Ticket {
-        self.save(&mut ctx.out, None, Write::KeepMembers(members));
+    pub(super) fn save_members(&mut self, out: &mut Outputs, members: Bytes) -> Ticket {
+        self.save(out, None, Write::KeepMembers(members));
         self.last_save
     }
 
@@ -183,10 +183,10 @@ impl Log {
     }
 
     /// Takes the store's mark of lost data away. The new key must have been submitted before.
-    pub(super) fn unfence(&mut self, ctx: &mut Context, hard: HardState) {
+    pub(super) fn unfence(&mut self, out: &mut Outputs, hard: HardState) {
         self.hard = hard;
         self.save(
-            &mut ctx.out,
+            out,
             None,
             Write::Persist { hard: Some(hard), truncate_from: None, append: None },
         );
@@ -220,25 +220,25 @@ impl Log {
     }
 
     /// Writes a lock with the PREPAREs that prove it.
-    pub(super) fn lock(&mut self, ctx: &mut Context, lock: Certificate, votes: Vec<Vote>) {
+    pub(super) fn lock(&mut self, out: &mut Outputs, lock: Certificate, votes: Vec<Vote>) {
         (self.record.lock, self.record.votes) = (lock, votes);
         self.record.truncated = Truncated::default();
         (self.record.committed, self.record.restored) = (self.commit_point().at, None);
-        self.save_record(&mut ctx.out);
+        self.save_record(out);
     }
 
     /// The record's COMMITs are written with the next lock. With `saves_proof` they are written
     /// now, and before the state machine gets the entries.
-    pub(super) fn commit(&mut self, ctx: &mut Context, committed: Position, saves_proof: bool) {
+    pub(super) fn commit(&mut self, out: &mut Outputs, committed: Position, saves_proof: bool) {
         self.chain.commit(committed.index);
         if committed.index.0 - self.record.committed.index.0 > UNRECORDED_MAX {
             (self.record.committed, self.record.restored) = (self.commit_point().at, None);
-            self.save_record(&mut ctx.out);
+            self.save_record(out);
         }
         let ends = self.change_index() == Some(committed.index);
         self.record.ended = ends.then_some(committed).or(self.record.ended);
         if saves_proof || ends {
-            self.save(&mut ctx.out, Some(committed), self.keep());
+            self.save(out, Some(committed), self.keep());
         } else {
             self.proved = committed;
         }
@@ -283,15 +283,15 @@ impl Log {
     }
 
     /// Discards the entries through `through`, of a log that ends at `last`.
-    pub(super) fn compact(&mut self, ctx: &mut Context, through: Index, last: Index) {
+    pub(super) fn compact(&mut self, out: &mut Outputs, through: Index, last: Index) {
         if self.record.committed.index < through {
             // A restart computes the digests from the recorded position on.
             self.record.committed = self.commit_point().at;
-            self.save_record(&mut ctx.out);
+            self.save_record(out);
         }
         self.first = through.next();
         self.size.compact(through, last);
-        self.submit(&mut ctx.out, Ticket::NONE, Write::Compact { through });
+        self.submit(out, Ticket::NONE, Write::Compact { through });
     }
 
     /// Drops applied entries from memory.

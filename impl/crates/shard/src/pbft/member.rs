@@ -142,7 +142,7 @@ impl Member for Replica {
                 self.checkpoints.on_snapshot_gone(Snapshot(transfer.number));
             }
             Outcome::StageWants { transfer, sequence } => {
-                self.state_receiver.pull(ctx, core, transfer, sequence);
+                self.state_receiver.pull(&mut ctx.net, core, transfer, sequence);
             }
             Outcome::Staged { transfer, epoch, .. } => {
                 if let Some(event) = self.state_receiver.on_staged(&self.log.chain, transfer, epoch)
@@ -197,7 +197,7 @@ impl Member for Replica {
         let core = &self.core;
         self.epoch.timer.ticks_since_commit += 1;
         if ctx.leadership.pace.beats(core.key.local.0) || self.is_busy() {
-            self.multicast_standing(ctx);
+            self.multicast_standing(&mut ctx.net);
         }
         self.clients.expire(ctx);
         self.clients.drop_future_times(ctx, core);
@@ -219,7 +219,7 @@ impl Member for Replica {
         let unserved = self.clients.bundles.oldest(self.apply.released);
         self.epoch.timer.update(ctx, core, &self.peers, &self.epoch.batcher, unserved);
         if self.epoch.timer.poll_retransmit(ctx, core) {
-            self.sending().retransmit(ctx);
+            self.sending().retransmit(&ctx.options, &mut ctx.net);
         }
         let core = &self.core;
         let change = self.epoch.handover.unordered(&self.log).map(|(_, since)| *since);
@@ -241,7 +241,7 @@ impl Member for Replica {
                 self.checkpoints.overdue,
             )
         {
-            self.clients.multicast(ctx, core);
+            self.clients.multicast(&ctx.options, &mut ctx.net, core);
             if !self.epoch.timer.is_ahead(ctx, core) {
                 self.step(ctx, Event::Impatient, &NO_PAYLOAD);
             }
@@ -285,7 +285,7 @@ impl Member for Replica {
         let wanted_checkpoint = self.epoch.state_sender.wants_checkpoint();
         self.epoch.state_sender.pump(ctx, &self.core);
         if self.epoch.state_sender.wants_checkpoint() && !wanted_checkpoint {
-            self.multicast_standing(ctx);
+            self.multicast_standing(&mut ctx.net);
         }
         self.settle(ctx);
     }
@@ -489,9 +489,9 @@ impl Replica {
         requests.crashed.update(self.core.key.local, self.apply.given, floor);
     }
 
-    pub(super) fn multicast_standing(&self, ctx: &mut Context) {
+    pub(super) fn multicast_standing(&self, net: &mut Network) {
         if self.core.has_seat() {
-            self.core.announce(ctx, &PbftBody::Standing(self.standing()));
+            self.core.announce(net, &PbftBody::Standing(self.standing()));
         }
     }
 

@@ -163,7 +163,7 @@ impl Replica {
             genesis: record.genesis.clone(),
             broken: None,
         };
-        replica.reconfiguration().trace_entered(ctx);
+        replica.reconfiguration().trace_entered(&mut ctx.records);
         if new_salt.is_some() {
             replica.give_up_key(ctx);
         }
@@ -183,7 +183,7 @@ impl Replica {
         if !self.membership.is_confirmed
             && core.signer.count(&prepare, &record.votes) >= core.quorum()
         {
-            self.confirm_founders(ctx);
+            self.confirm_founders(&mut ctx.out, &mut ctx.records);
         }
         evidence::prune(&self.core, &self.membership, &mut self.log);
         self.clients.enter_epoch(&self.core, self.apply.applied.index);

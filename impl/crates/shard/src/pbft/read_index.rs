@@ -2,7 +2,12 @@
 //! [`roadstead_spec::pbft::read`]. Otherwise they share the signatures of a bundle with the writes.
 
 use super::{Replica, core::Core};
-use crate::{context::Context, signing::signer::Statement, timers::Millis};
+use crate::{
+    context::{Context, Network},
+    options::ShardOptions,
+    signing::signer::Statement,
+    timers::Millis,
+};
 use roadstead_spec::{
     Index, NodeId,
     pbft::read,
@@ -30,11 +35,11 @@ pub(super) fn is_used(ctx: &Context, core: &Core) -> bool {
         && core.connected(&ctx.net).count() + 1 >= core.quorum()
 }
 
-pub(super) fn respond(ctx: &mut Context, core: &Core, to: NodeId, nonce: [u64; 2]) {
+pub(super) fn respond(net: &mut Network, core: &Core, to: NodeId, nonce: [u64; 2]) {
     if core.votes() {
         let index = read::reported(&core.state);
         let signature = core.signer.sign(&Statement::read_index(to, nonce, index));
-        core.send(ctx, to, Lane::Control, &PbftBody::ReadIndexResponse { nonce, index, signature });
+        core.send(net, to, Lane::Control, &PbftBody::ReadIndexResponse { nonce, index, signature });
     }
 }
 
@@ -63,11 +68,11 @@ impl Round {
     }
 
     /// The request is repeated: it may be lost, and a new view may replace a lock with a shorter one.
-    fn send_if_due(&mut self, ctx: &mut Context, core: &Core) {
-        if self.sent.is_none_or(|at| ctx.now.since(at) >= ctx.election_ms() / 2) {
-            self.sent = Some(ctx.now);
+    fn send_if_due(&mut self, now: Millis, options: &ShardOptions, net: &mut Network, core: &Core) {
+        if self.sent.is_none_or(|at| now.since(at) >= options.election_ms() / 2) {
+            self.sent = Some(now);
             self.record(core.state.id, read::reported(&core.state));
-            core.multicast(ctx, &PbftBody::ReadIndex { nonce: self.nonce });
+            core.multicast(net, &PbftBody::ReadIndex { nonce: self.nonce });
         }
     }
 }
@@ -98,7 +103,7 @@ impl Replica {
             }
         }
         if let Some(round) = &mut epoch.read_round {
-            round.send_if_due(ctx, core);
+            round.send_if_due(ctx.now, &ctx.options, &mut ctx.net, core);
         }
     }
 }

@@ -95,7 +95,7 @@ impl Replica {
                     // A backup relays the bundle, and expects to see it in the log.
                     self.epoch.timer.on_relay(ctx.now, header.by, (header.boot, header.number));
                     if header.by != core.state.id {
-                        self.clients.send_bundle(ctx, core, &[core.primary()], &bundle);
+                        self.clients.send_bundle(&mut ctx.net, core, &[core.primary()], &bundle);
                     }
                 }
             }
@@ -152,9 +152,11 @@ impl Replica {
                     catch_up.on_reply(ctx, core, &self.peers, (from, &reply), unpack(&packed)?);
                 }
             }
-            PbftBody::Ping(number) => core.send(ctx, from, Lane::Control, &PbftBody::Pong(number)),
+            PbftBody::Ping(number) => {
+                core.send(&mut ctx.net, from, Lane::Control, &PbftBody::Pong(number))
+            }
             PbftBody::Pong(number) => self.epoch.catch_up.on_pong(&self.peers, from, number),
-            PbftBody::ReadIndex { nonce } => read_index::respond(ctx, core, from, nonce),
+            PbftBody::ReadIndex { nonce } => read_index::respond(&mut ctx.net, core, from, nonce),
             PbftBody::ReadIndexResponse { nonce, index, signature } => {
                 if let Some(round) = &mut self.epoch.read_round {
                     round.on_response(core, (from, nonce), index, &signature);
@@ -277,7 +279,7 @@ impl Replica {
                 Reminder::Commits { at: at.index, reported: standing },
             )
         {
-            commits.for_each(|commit| forward(ctx, &self.core, from, commit));
+            commits.for_each(|commit| forward(&mut ctx.net, &self.core, from, commit));
         }
         let own = self.core.state.hard;
         let is_behind = (standing.view, standing.entered) < (own.view, own.entered);
@@ -290,7 +292,7 @@ impl Replica {
             self.sending().send(ctx, from, Message::Complaint { view: standing.view }, &[]);
         }
         if let Some(signed) = self.epoch.sender.view_proof(&self.core, &self.epoch.votes) {
-            forward(ctx, &self.core, from, signed);
+            forward(&mut ctx.net, &self.core, from, signed);
         }
     }
 }

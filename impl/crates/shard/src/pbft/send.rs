@@ -3,7 +3,8 @@
 
 use super::{Replica, core::Core, laggards::Laggards, log::Log, peers::Peers, votes::Votes};
 use crate::{
-    context::Context,
+    context::{Context, Network},
+    options::ShardOptions,
     signing::{batch::pack, signer::Statement},
     trace::Keeper,
 };
@@ -115,13 +116,16 @@ impl Sending<'_> {
                 }
                 if to != self.core.state.id {
                     let entries = self.sender.proposal.1.clone();
-                    self.send_proposal(ctx, to, signed, end, &entries);
+                    self.send_proposal(&mut ctx.net, to, signed, end, &entries);
                 }
             }
-            _ if to != self.core.state.id => forward(ctx, self.core, to, &signed),
+            _ if to != self.core.state.id => forward(&mut ctx.net, self.core, to, &signed),
             _ => {
                 if matches!(signed.message, Message::Commit { .. }) {
-                    self.core.learners.iter().for_each(|to| forward(ctx, self.core, *to, &signed));
+                    self.core
+                        .learners
+                        .iter()
+                        .for_each(|to| forward(&mut ctx.net, self.core, *to, &signed));
                 }
                 self.sender.loopback.push_back(signed);
             }
@@ -130,21 +134,21 @@ impl Sending<'_> {
 
     fn send_proposal(
         &mut self,
-        ctx: &mut Context,
+        net: &mut Network,
         to: NodeId,
         signed: Signed,
         end: Position,
         entries: &[u8],
     ) {
         // A laggard could not accept a proposal, and needs its bandwidth to catch up.
-        if !self.laggards.is_dispensable(&ctx.net, self.core, self.peers, to) {
+        if !self.laggards.is_dispensable(net, self.core, self.peers, to) {
             let lane = self.sender.lane(self.core, end, entries.len());
-            self.core.send(ctx, to, lane, &PbftBody::Signed { signed, entries });
+            self.core.send(net, to, lane, &PbftBody::Signed { signed, entries });
         }
     }
 
     /// Sends the messages of the current view again that are still of use.
-    pub(super) fn retransmit(&mut self, ctx: &mut Context) {
+    pub(super) fn retransmit(&mut self, options: &ShardOptions, net: &mut Network) {
         let (view, committed) = (self.core.view(), self.core.committed());
         let sent = self.sender.sent.clone();
         for signed in sent.into_iter().filter(|it| it.message.view() == view) {
@@ -152,8 +156,8 @@ impl Sending<'_> {
                 Message::PrePrepare { prev, end, .. } if end.index > committed => {
                     let entries = self.log.tail.range(prev.index.next(), end.index);
                     let entries = pack(entries.into_iter().flatten());
-                    for to in retransmit_to(ctx, self.core, entries.len()) {
-                        self.send_proposal(ctx, to, signed.clone(), end, &entries);
+                    for to in retransmit_to(options, net, self.core, entries.len()) {
+                        self.send_proposal(net, to, signed.clone(), end, &entries);
                     }
                     continue;
                 }
@@ -162,21 +166,26 @@ impl Sending<'_> {
                 _ => false,
             };
             if is_needed {
-                self.core.multicast(ctx, &PbftBody::Signed { signed, entries: &[] });
+                self.core.multicast(net, &PbftBody::Signed { signed, entries: &[] });
             }
         }
     }
 }
 
 /// Sends a signed message that is no proposal.
-pub(super) fn forward(ctx: &mut Context, core: &Core, to: NodeId, signed: &Signed) {
-    core.send(ctx, to, Lane::Control, &PbftBody::Signed { signed: signed.clone(), entries: &[] });
+pub(super) fn forward(net: &mut Network, core: &Core, to: NodeId, signed: &Signed) {
+    core.send(net, to, Lane::Control, &PbftBody::Signed { signed: signed.clone(), entries: &[] });
 }
 
 /// Backpressure on retransmissions: the members that may get so many bytes again. On a slow link
 /// the first copy may still wait, and further ones would fill the queue that all groups share.
-pub(super) fn retransmit_to(ctx: &Context, core: &Core, bytes: usize) -> Vec<NodeId> {
-    let reserved = ctx.options.limits.group_share_of_peer_queue();
+pub(super) fn retransmit_to(
+    options: &ShardOptions,
+    net: &Network,
+    core: &Core,
+    bytes: usize,
+) -> Vec<NodeId> {
+    let reserved = options.limits.group_share_of_peer_queue();
     let is_small = Lane::of_bytes(bytes) == Lane::Control;
-    core.others().filter(|to| is_small || ctx.net.bulk_room_left(*to) > reserved).collect()
+    core.others().filter(|to| is_small || net.bulk_room_left(*to) > reserved).collect()
 }

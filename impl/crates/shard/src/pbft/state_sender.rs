@@ -132,7 +132,7 @@ impl StateSender {
             ctx.transfers.queue_snapshot(ctx.now, id(core, to), margin);
         } else if let Some(proof) = it.offered.take() {
             // The offer was lost, or the receiver had no room.
-            self.offer(ctx, core, &proof);
+            self.offer(&mut ctx.net, core, &proof);
         }
     }
 
@@ -159,12 +159,12 @@ impl StateSender {
     }
 
     /// Offers the snapshots at a checkpoint for which f + 1 members have signed.
-    pub(super) fn offer(&mut self, ctx: &mut Context, core: &Core, proof: &Proof) {
+    pub(super) fn offer(&mut self, net: &mut Network, core: &Core, proof: &Proof) {
         for it in self.0.iter_mut().filter(|it| it.offered.is_none()) {
             if let Some((Snapshot(number), _)) = it.snapshot.filter(|(_, of)| of.at == proof.at) {
                 let Proof { at, view, state, votes } = it.offered.insert(proof.clone()).clone();
                 let offer = StateTransfer::Offer { number, at, view, state, votes };
-                core.send(ctx, it.to, Lane::Control, &PbftBody::State(offer));
+                core.send(net, it.to, Lane::Control, &PbftBody::State(offer));
             }
         }
     }
@@ -189,7 +189,7 @@ impl StateSender {
         let next = sequence & !REFUSAL;
         let goes_on = stream.acknowledge(ctx.now, &mut ctx.transfers, next)
             || next == sequence
-            || stream.on_refusal(ctx, next);
+            || stream.on_refusal(&mut ctx.transfers, next);
         if !goes_on || stream.is_delivered() {
             self.end(ctx, core, |it| it.to == from);
         }
@@ -228,7 +228,7 @@ impl StateSender {
             {
                 let Chunk { sequence, done, ref items, .. } = chunk;
                 let piece = StateTransfer::Piece { number, sequence, done, items };
-                core.send(ctx, it.to, Lane::Bulk, &PbftBody::State(piece));
+                core.send(&mut ctx.net, it.to, Lane::Bulk, &PbftBody::State(piece));
             }
         }
     }

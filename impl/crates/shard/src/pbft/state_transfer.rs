@@ -8,7 +8,7 @@
 
 use super::{chain::Chain, checkpoints::Proof, core::Core};
 use crate::{
-    context::Context,
+    context::{Context, Network},
     io::Outputs,
     signing::signer::Statement,
     timers::Millis,
@@ -109,15 +109,15 @@ impl Incoming {
     }
 
     /// An empty fetch tells all members after which entry their logs will be needed.
-    fn announce(&self, ctx: &mut Context, core: &Core) {
+    fn announce(&self, net: &mut Network, core: &Core) {
         let at = self.proof.at;
         let fetch = Fetch { after: at.index, wanted: Some(at), signature_only: true };
-        core.multicast(ctx, &PbftBody::Fetch(fetch));
+        core.multicast(net, &PbftBody::Fetch(fetch));
     }
 
-    fn ask(&self, ctx: &mut Context, core: &Core, sequence: u64) {
+    fn ask(&self, net: &mut Network, core: &Core, sequence: u64) {
         let ask = StateTransfer::Ask { number: self.transfer.number, sequence };
-        core.send(ctx, self.transfer.sender, Lane::Control, &PbftBody::State(ask));
+        core.send(net, self.transfer.sender, Lane::Control, &PbftBody::State(ask));
     }
 }
 
@@ -131,7 +131,7 @@ impl StateReceiver {
         let pulling = self.incoming.as_ref().filter(|it| it.staged.is_none());
         if let Some(it) = pulling.filter(|_| now.since(self.announced) >= timeout) {
             self.announced = now;
-            it.announce(ctx, core);
+            it.announce(&mut ctx.net, core);
         }
         match pulling {
             Some(it) if is_overdue(ctx, it.heard, 0, self.timeouts) => {
@@ -141,7 +141,7 @@ impl StateReceiver {
             // The last request may have been lost.
             Some(it) if now.since(it.heard.max(self.asked)) >= timeout => {
                 self.asked = now;
-                it.ask(ctx, core, it.next);
+                it.ask(&mut ctx.net, core, it.next);
             }
             _ => {}
         }
@@ -151,7 +151,7 @@ impl StateReceiver {
             let nth = self.attempts / ATTEMPTS_PER_MEMBER + core.group.get() as usize;
             if let Some(to) = core.nth_connected(&ctx.net, nth) {
                 self.source = Some(to);
-                core.send(ctx, to, Lane::Control, &PbftBody::State(StateTransfer::Wanted));
+                core.send(&mut ctx.net, to, Lane::Control, &PbftBody::State(StateTransfer::Wanted));
             }
         }
     }
@@ -195,9 +195,9 @@ impl StateReceiver {
     }
 
     /// The applier is ready for the chunk with this sequence number.
-    pub(super) fn pull(&self, ctx: &mut Context, core: &Core, staging: TransferId, next: u64) {
+    pub(super) fn pull(&self, net: &mut Network, core: &Core, staging: TransferId, next: u64) {
         let incoming = self.incoming.iter().filter(|it| it.staging == staging);
-        incoming.for_each(|it| it.ask(ctx, core, next));
+        incoming.for_each(|it| it.ask(net, core, next));
     }
 
     pub(super) fn stage(
@@ -210,7 +210,7 @@ impl StateReceiver {
         let Some(it) = self.incoming.as_mut().filter(|it| it.transfer == id) else { return };
         let chunk = chunk(it.staging);
         if chunk.sequence == PROBE {
-            return it.ask(ctx, core, it.next | REFUSAL);
+            return it.ask(&mut ctx.net, core, it.next | REFUSAL);
         } else if it.next != chunk.sequence || it.staged.is_some() {
             return;
         }
@@ -218,7 +218,7 @@ impl StateReceiver {
         if it.verify(&chunk) {
             if chunk.done {
                 self.timeouts = 0;
-                it.ask(ctx, core, it.next);
+                it.ask(&mut ctx.net, core, it.next);
             }
             return ctx.out.job(core.key, Work::StageChunk { transfer: it.staging, chunk });
         }

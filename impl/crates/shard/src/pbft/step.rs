@@ -166,10 +166,10 @@ impl Replica {
         let checkpoint = self.checkpoints.newest.max(log.first.prev());
         log.record.commits = self.epoch.votes.proof(core.quorum()).or(log.record.commits.take());
         let saves_proof = core.has_seat() && self.peers.may_need_state(core, checkpoint);
-        log.commit(ctx, core.state.log.committed(), saves_proof);
+        log.commit(&mut ctx.out, core.state.log.committed(), saves_proof);
         self.epoch.timer.on_commit(ctx.now);
         self.epoch.deferred.on_commit(ctx, core.committed());
-        self.confirm_founders(ctx);
+        self.confirm_founders(&mut ctx.out, &mut ctx.records);
     }
 
     /// Lets the state machine have what it may have by now.
@@ -266,14 +266,14 @@ impl Replica {
             Write::InstallSnapshot { hard, at, .. } => return self.restore(ctx, ticket, hard, at),
         };
         if let Some(from) = truncate_from {
-            self.epoch.evidence.on_truncate(ctx, &self.core, from);
+            self.epoch.evidence.on_truncate(&mut ctx.net, &self.core, from);
             self.log.truncate(ctx, from);
             self.clients.bundles.on_truncate(from);
             self.checkpoints.ordered.retain(|ordered| ordered.at.index < from);
             self.epoch.batcher.on_truncate();
         }
         if let Some(lock) = lock {
-            self.log.lock(ctx, lock, self.epoch.votes.prepares(lock));
+            self.log.lock(&mut ctx.out, lock, self.epoch.votes.prepares(lock));
             self.epoch.votes.on_lock(lock);
         }
         let append = append.map(|append| self.append(ctx, &append, new));
@@ -298,7 +298,7 @@ impl Replica {
         }
         let ends = new.ends.get(known..).unwrap_or_default();
         self.log.append(ctx, first, &entries, ends, self.core.epoch().number);
-        self.reconfiguration().trace_ordered(ctx, first);
+        self.reconfiguration().trace_ordered(&mut ctx.records, first);
         for (entry, index) in entries.iter().zip((first.0..).map(Index)) {
             if let Some(header) = header(entry) {
                 if self.core.counts(entry.term) {
@@ -372,7 +372,7 @@ impl Replica {
     pub(super) fn count_checkpoint(&mut self, ctx: &mut Context, by: NodeId, vote: Checkpoint) {
         let proof = self.checkpoints.count(&self.core, by, vote);
         if proof.votes.len() >= self.core.weak_quorum() {
-            self.epoch.state_sender.offer(ctx, &self.core, &proof);
+            self.epoch.state_sender.offer(&mut ctx.net, &self.core, &proof);
         }
         if let Some(at) = self.checkpoints.outvoted_at(&self.core) {
             ctx.out.job(self.core.key, Work::MarkCorrupt { at });

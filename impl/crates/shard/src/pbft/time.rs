@@ -109,7 +109,7 @@ impl Expiries {
             let commands = [(EntryKind::Command, command)];
             let packed = pack(&bundle(&core.signer, core.state.id, CONFIRMATION, commands));
             core.send(
-                ctx,
+                &mut ctx.net,
                 core.primary(),
                 Lane::of_bytes(packed.len()),
                 &PbftBody::Requests(&packed),

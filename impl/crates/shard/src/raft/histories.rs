@@ -4,7 +4,7 @@
 use super::{core::Core, legacy};
 use crate::{
     condition::UNKNOWN_LINEAGE,
-    context::{Context, Network},
+    context::{Context, Network, Numbers},
 };
 use roadstead_spec::{
     Index, NodeId, Term,
@@ -58,17 +58,16 @@ impl Histories {
     /// See [`Trust::check`]. A sender with another history gets this member's summary.
     pub(super) fn check(
         &mut self,
-        ctx: &mut Context,
+        net: &mut Network,
         core: &Core,
         from: NodeId,
         message: &Message,
         summary: Option<&Summary>,
     ) -> Check {
-        let check =
-            self.trust.check(&core.params, &core.state, peer(&ctx.net, from), message, summary);
+        let check = self.trust.check(&core.params, &core.state, peer(net, from), message, summary);
         if matches!(check, Check::Diverged(_)) {
             let own = self.trust.own.summary(&core.params, &core.state, from);
-            ctx.net.send(from, Lane::Control, |out| own.encode(&core.route(from), out));
+            net.send(from, Lane::Control, |out| own.encode(&core.route(from), out));
         }
         check
     }
@@ -127,8 +126,12 @@ pub(super) fn explain_dispute(core: &Core, peer: NodeId) -> String {
 
 /// The no-op at `index`, which opens a term of this member, and its opening if that is detached. The
 /// nonce tells this term from one with the same number in another history.
-pub(super) fn open_term(ctx: &mut Context, core: &Core, index: Index) -> (Entry, Option<Opening>) {
-    let (after, nonce) = (core.id_at(index.prev()), ctx.numbers.random(0..=u64::MAX).to_le_bytes());
+pub(super) fn open_term(
+    numbers: &mut Numbers,
+    core: &Core,
+    index: Index,
+) -> (Entry, Option<Opening>) {
+    let (after, nonce) = (core.id_at(index.prev()), numbers.random(0..=u64::MAX).to_le_bytes());
     let opening = Opening { after, term: core.state.hard.term, nonce };
     let noop = |payload| Entry { term: opening.term, kind: EntryKind::Noop, payload };
     if legacy::needs_empty_noop(core) {

@@ -5,6 +5,7 @@ use super::core::Core;
 use crate::{
     context::{Context, Network},
     legacy::answer_order::is_legacy_round,
+    timers::Millis,
 };
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
@@ -57,7 +58,8 @@ pub(crate) fn is_orphan(message: &Message) -> bool {
 
 /// Sends a request of the core. Other messages answer version 1 requests, and are dropped.
 pub(crate) fn send<'a>(
-    ctx: &mut Context,
+    now: Millis,
+    net: &mut Network,
     to: NodeId,
     message: &Message,
     commit: Index,
@@ -70,9 +72,9 @@ pub(crate) fn send<'a>(
             | Message::AppendEntries { .. }
             | Message::ReadIndex { .. }
     );
-    let ends = Ends::nodes(ctx.net.own, to);
-    if let Some(asking) = ctx.net.legacy.asking(to).filter(|_| is_request) {
-        asking.ask(ctx.now, |out| Asked::encode(ends, message, commit, payloads, out));
+    let ends = Ends::nodes(net.own, to);
+    if let Some(asking) = net.legacy.asking(to).filter(|_| is_request) {
+        asking.ask(now, |out| Asked::encode(ends, message, commit, payloads, out));
     }
 }
 
@@ -91,13 +93,13 @@ pub(crate) fn send_chunk(ctx: &mut Context, core: &Core, to: NodeId, chunk: &Sna
 
 /// `to` has finished the snapshot `at`, or needs none: over version 0 it is asked whether its log
 /// matches there.
-pub(crate) fn probe_snapshot(ctx: &mut Context, core: &Core, to: NodeId, at: EntryId) {
-    if ctx.net.legacy.carries(core.group, to)
+pub(crate) fn probe_snapshot(now: Millis, net: &mut Network, core: &Core, to: NodeId, at: EntryId) {
+    if net.legacy.carries(core.group, to)
         && let Some(probe) = snapshot_probe(&core.state, at)
-        && let Some(asking) = ctx.net.legacy.asking(to)
+        && let Some(asking) = net.legacy.asking(to)
     {
         asking.outdate();
-        send(ctx, to, &probe, core.state.commit, []);
+        send(now, net, to, &probe, core.state.commit, []);
     }
 }
 

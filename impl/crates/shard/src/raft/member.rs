@@ -105,7 +105,7 @@ impl Member for Replica {
                 self.pump_snapshots(ctx);
             }
             Outcome::SnapshotChunk { transfer, chunk } => {
-                sending.on_chunk(ctx, transfer, chunk);
+                sending.on_chunk(&mut ctx.out, transfer, chunk);
                 self.pump_snapshots(ctx);
             }
             Outcome::SnapshotGone { transfer, .. } => {
@@ -113,15 +113,17 @@ impl Member for Replica {
                 self.step(ctx, failed);
             }
             Outcome::StageWants { transfer, sequence } => {
-                receiving.wants(ctx, core, transfer, sequence);
+                receiving.wants(&mut ctx.net, core, transfer, sequence);
             }
             Outcome::Staged { transfer, at, epoch } => {
-                let received = receiving.staged(ctx, core, transfer, at, epoch);
+                let received = receiving.staged(&mut ctx.net, core, transfer, at, epoch);
                 self.step(ctx, received);
                 // If the core has not installed it in that step, it is not needed any more.
                 self.receiving.discard(&mut ctx.out, &self.core, transfer);
             }
-            Outcome::StageRefused { transfer, .. } => receiving.refused(ctx, core, transfer),
+            Outcome::StageRefused { transfer, .. } => {
+                receiving.refused(&mut ctx.net, core, transfer)
+            }
             // The shard and the slot handle these.
             Outcome::Answered { .. }
             | Outcome::Behind { .. }
@@ -475,7 +477,7 @@ impl Replica {
             let led = self.leads();
             self.step(ctx, Event::ElectionTimeout);
             if !led {
-                self.membership.ask_if_removed(ctx, &self.core);
+                self.membership.ask_if_removed(&mut ctx.net, &self.core);
             }
         }
         self.election.arm(&mut ctx.timers, &self.core);

@@ -9,7 +9,7 @@
 
 use super::core::Core;
 use crate::{
-    context::{Context, Network},
+    context::{Context, Network, Reports},
     intake::Intake,
     io::{Lifecycle, ReplyTo},
     timers::Millis,
@@ -156,13 +156,13 @@ impl Membership {
     /// The same for one message of the core, in either direction.
     pub(super) fn passes(
         &self,
-        ctx: &Context,
+        net: &Network,
         core: &Core,
         peer: NodeId,
         message: &Message,
     ) -> bool {
-        self.talks_to(&ctx.net, core, peer)
-            || (!invitation::needs_trust(message) && is_compatible(&ctx.net, core, peer))
+        self.talks_to(net, core, peer)
+            || (!invitation::needs_trust(message) && is_compatible(net, core, peer))
     }
 
     fn trusts(&self, net: &Network, core: &Core, peer: NodeId) -> bool {
@@ -238,7 +238,8 @@ impl Membership {
     /// After each step of a leader: those whose removal it has committed learn of it.
     pub(super) fn announce_removals(
         &mut self,
-        ctx: &mut Context,
+        net: &mut Network,
+        reports: &mut Reports,
         core: &Core,
         commit_before: Index,
     ) {
@@ -247,11 +248,11 @@ impl Membership {
             return;
         }
         for member in core.params.config_at(&core.state.log, at.prev()).members() {
-            tell_if_out(ctx, core, member, invitation::removal);
+            tell_if_out(net, core, member, invitation::removal);
         }
         let config = core.config();
         if !config.is_changing() {
-            ctx.reports.changed_members.insert(core.group, config.to_string());
+            reports.changed_members.insert(core.group, config.to_string());
         }
         self.absent.retain(|peer| config.part(*peer).is_some());
         self.out_of_order.retain(|peer| config.part(*peer).is_some());
@@ -269,20 +270,20 @@ impl Membership {
     /// Whether a message may go to the core. Notes what it shows about either side's membership.
     pub(super) fn accepts(
         &mut self,
-        ctx: &mut Context,
+        net: &mut Network,
         core: &Core,
         from: NodeId,
         message: &Message,
     ) -> bool {
         if matches!(message, Message::PreVote { .. } | Message::Recovery { .. }) {
-            answer_leaderless(ctx, core, from, invitation::removal);
+            answer_leaderless(net, core, from, invitation::removal);
         }
-        if !self.passes(ctx, core, from, message) {
+        if !self.passes(net, core, from, message) {
             return false;
         }
         self.mark_present(from);
         match message {
-            Message::AppendEntries { .. } if self.trusts(&ctx.net, core, from) => {
+            Message::AppendEntries { .. } if self.trusts(net, core, from) => {
                 self.removed.take_if(|it| invitation::is_added_again(it.at, message));
                 // If the message is only late, the next timeout sets this again.
                 self.has_left = false;
@@ -295,11 +296,11 @@ impl Membership {
 
     /// After an election timeout, a member that does not campaign asks whether it was removed. Those
     /// who campaign ask by their pre-votes.
-    pub(super) fn ask_if_removed(&mut self, ctx: &mut Context, core: &Core) {
+    pub(super) fn ask_if_removed(&mut self, net: &mut Network, core: &Core) {
         self.has_left |= invitation::has_left(&core.params, &core.state);
         if matches!(core.state.role, Role::Follower { heard: false, .. }) {
             let others = core.config().members().chain(core.state.leader());
-            others.for_each(|member| ctx.net.send_members(&core.route(member), &Members::Ask));
+            others.for_each(|member| net.send_members(&core.route(member), &Members::Ask));
         }
     }
 
@@ -385,10 +386,10 @@ fn sender(net: &Network, id: NodeId) -> Sender {
 }
 
 /// A peer hears no leader. It may have been removed, or have missed that the leader was added.
-pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId, out_since: OutSince) {
-    tell_if_out(ctx, core, peer, out_since);
+pub(super) fn answer_leaderless(net: &mut Network, core: &Core, peer: NodeId, out_since: OutSince) {
+    tell_if_out(net, core, peer, out_since);
     if let Some(leader) = invitation::refer(&core.params, &core.state, peer) {
-        ctx.net.send_members(&core.route(peer), &Members::Leader(leader));
+        net.send_members(&core.route(peer), &Members::Leader(leader));
     }
 }
 
@@ -400,9 +401,9 @@ fn is_compatible(net: &Network, core: &Core, peer: NodeId) -> bool {
 /// [`invitation::removal`] or [`invitation::absence`].
 type OutSince = fn(&Params, &State, NodeId) -> Option<EntryId>;
 
-fn tell_if_out(ctx: &mut Context, core: &Core, peer: NodeId, out_since: OutSince) {
+fn tell_if_out(net: &mut Network, core: &Core, peer: NodeId, out_since: OutSince) {
     if let Some(at) = out_since(&core.params, &core.state, peer) {
-        ctx.net.send_members(&core.route(peer), &Members::Removed(at));
+        net.send_members(&core.route(peer), &Members::Removed(at));
     }
 }
 

@@ -10,6 +10,7 @@ use crate::{
 use roadstead_base::{answer::Answer, outcome::Outcome};
 use roadstead_spec::{EntryId, Index, Term};
 use roadstead_store::entry::Entry;
+use roadstead_store::pool::Pool;
 use std::collections::VecDeque;
 
 /// A write whose entry is in the log and whose outcome is open.
@@ -34,16 +35,17 @@ impl Proposals {
     /// Turns requests into entries of `term` from `first` on, and waits for them.
     pub(super) fn append(
         &mut self,
-        ctx: &mut Context,
+        now: Millis,
+        entry_lists: &mut Pool<Entry>,
         (term, first): (Term, Index),
         requests: &mut Vec<Request>,
     ) -> Vec<Entry> {
-        let mut entries = ctx.entry_lists.take();
+        let mut entries = entry_lists.take();
         entries.reserve(requests.len());
         for Request { operation, deadline, reply } in requests.drain(..) {
             let Some((kind, payload)) = operation.into_entry() else { continue };
             let (index, bytes) = (first.plus(entries.len() as u64), payload.len());
-            self.0.push_back(Proposal { index, reply, since: ctx.now, deadline, bytes });
+            self.0.push_back(Proposal { index, reply, since: now, deadline, bytes });
             entries.push(Entry { term, kind, payload });
         }
         entries

@@ -82,7 +82,7 @@ impl Replica {
             return;
         }
         let summary = summary.filter(|_| membership.talks_to(&ctx.net, core, from));
-        match histories.check(ctx, core, from, &message, summary.as_ref()) {
+        match histories.check(&mut ctx.net, core, from, &message, summary.as_ref()) {
             Check::Same => {}
             Check::Uncompared => return,
             Check::Diverged(theirs) => {
@@ -95,7 +95,7 @@ impl Replica {
                 return;
             }
         }
-        if !membership.accepts(ctx, core, from, &message) {
+        if !membership.accepts(&mut ctx.net, core, from, &message) {
             return;
         }
         if space::drops(&ctx.space, &message, spans) {
@@ -178,7 +178,7 @@ impl Replica {
         let Self { core, membership, intake, .. } = self;
         match message {
             Members::Ask => {
-                super::membership::answer_leaderless(ctx, core, from, invitation::absence)
+                super::membership::answer_leaderless(&mut ctx.net, core, from, invitation::absence)
             }
             _ if !membership.talks_to(&ctx.net, core, from) => {}
             Members::Leader(leader) => membership.on_leader(&ctx.net, core, from, leader),

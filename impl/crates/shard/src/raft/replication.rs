@@ -485,7 +485,7 @@ impl Sender<'_> {
         payloads: impl IntoIterator<Item = (EntryKind, &'e [u8])>,
     ) {
         if ctx.net.legacy.carries(self.core.group, to) {
-            return legacy::send(ctx, to, message, commit, payloads);
+            return legacy::send(ctx.now, &mut ctx.net, to, message, commit, payloads);
         }
         let summary = self.histories.summary_for(&ctx.net, self.core, to, message);
         let (route, limits, out) =

@@ -2,7 +2,12 @@
 //! that it expects next.
 
 use super::{core::Core, legacy};
-use crate::{context::Context, io::Outputs, timers::Millis, transfers::STALLED_TIMEOUTS};
+use crate::{
+    context::{Context, Network},
+    io::Outputs,
+    timers::Millis,
+    transfers::STALLED_TIMEOUTS,
+};
 use bytes::Bytes;
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
 use roadstead_spec::{
@@ -57,14 +62,14 @@ impl SnapshotReceiver {
         let transfer = TransferId { sender: from, number: chunk.transfer };
         if term < core.state.hard.term || at.index <= core.state.commit {
             // The core answers this event with the end of its log, which ends the sender's flow.
-            self.answer(ctx, core, transfer, 0, SnapshotResult::NotNeeded);
+            self.answer(&mut ctx.net, core, transfer, 0, SnapshotResult::NotNeeded);
             return Some(Event::SnapshotReceived { from, term, at, configs });
         }
         let staged = self.0.as_ref().and_then(|incoming| incoming.staged);
         if ctx.space.is_short() && staged.is_none() {
             // A whole state may be large. Dropping the chunks so far frees space.
             self.abort(&mut ctx.out, core);
-            self.answer(ctx, core, transfer, 0, SnapshotResult::Busy);
+            self.answer(&mut ctx.net, core, transfer, 0, SnapshotResult::Busy);
             return None;
         }
         let staging = match &self.0 {
@@ -88,16 +93,16 @@ impl SnapshotReceiver {
     }
 
     /// The applier wants chunk `next`.
-    pub(super) fn wants(&mut self, ctx: &mut Context, core: &Core, staging: TransferId, next: u64) {
+    pub(super) fn wants(&mut self, net: &mut Network, core: &Core, staging: TransferId, next: u64) {
         if let Some(&mut Incoming { transfer, .. }) = self.find(staging) {
-            self.answer(ctx, core, transfer, next, SnapshotResult::Continue);
+            self.answer(net, core, transfer, next, SnapshotResult::Continue);
         }
     }
 
     /// Every chunk is durable: the core decides whether the snapshot is installed.
     pub(super) fn staged(
         &mut self,
-        ctx: &mut Context,
+        net: &mut Network,
         core: &Core,
         staging: TransferId,
         at: EntryId,
@@ -107,7 +112,7 @@ impl SnapshotReceiver {
         incoming.staged = Some(epoch);
         let (transfer, term, configs) =
             (incoming.transfer, incoming.term, incoming.configs.clone());
-        self.answer(ctx, core, transfer, 0, SnapshotResult::Complete);
+        self.answer(net, core, transfer, 0, SnapshotResult::Complete);
         Some(Event::SnapshotReceived { from: transfer.sender, term, at, configs })
     }
 
@@ -117,9 +122,9 @@ impl SnapshotReceiver {
     }
 
     /// The applier refuses to stage the snapshot.
-    pub(super) fn refused(&mut self, ctx: &mut Context, core: &Core, staging: TransferId) {
+    pub(super) fn refused(&mut self, net: &mut Network, core: &Core, staging: TransferId) {
         if let Some(Incoming { transfer, .. }) = self.0.take_if(|it| it.staging == staging) {
-            self.answer(ctx, core, transfer, 0, SnapshotResult::Failed);
+            self.answer(net, core, transfer, 0, SnapshotResult::Failed);
         }
     }
 
@@ -148,7 +153,7 @@ impl SnapshotReceiver {
 
     fn answer(
         &self,
-        ctx: &mut Context,
+        net: &mut Network,
         core: &Core,
         transfer: TransferId,
         next: u64,
@@ -156,8 +161,8 @@ impl SnapshotReceiver {
     ) {
         let (to, term) = (transfer.sender, core.state.hard.term);
         let answer = SnapshotAnswer { term, transfer: transfer.number, next, result };
-        if !legacy::answer_chunk(&mut ctx.net, core, self.is_active(), to, &answer) {
-            ctx.net.send(to, Lane::Control, |out| answer.encode(&core.route(to), out));
+        if !legacy::answer_chunk(net, core, self.is_active(), to, &answer) {
+            net.send(to, Lane::Control, |out| answer.encode(&core.route(to), out));
         }
     }
 }

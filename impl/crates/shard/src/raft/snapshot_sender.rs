@@ -105,9 +105,9 @@ impl SnapshotSender {
     }
 
     /// The applier has read a chunk.
-    pub(super) fn on_chunk(&mut self, ctx: &mut Context, transfer: TransferId, chunk: Chunk) {
+    pub(super) fn on_chunk(&mut self, out: &mut Outputs, transfer: TransferId, chunk: Chunk) {
         if let Some(Outgoing { stream: Some(stream), completed: None, .. }) = self.find(transfer) {
-            stream.push(&mut ctx.out, chunk);
+            stream.push(out, chunk);
         }
     }
 
@@ -139,14 +139,16 @@ impl SnapshotSender {
             SnapshotResult::Continue if ctx.net.legacy.speaks_legacy(from) => {
                 stream.resume_at(&mut ctx.transfers, answer.next)
             }
-            SnapshotResult::Continue => is_first || stream.on_refusal(ctx, answer.next),
+            SnapshotResult::Continue => {
+                is_first || stream.on_refusal(&mut ctx.transfers, answer.next)
+            }
             SnapshotResult::Complete | SnapshotResult::NotNeeded => {
                 stream.acknowledge(ctx.now, &mut ctx.transfers, u64::MAX);
                 stream.close(&mut ctx.out);
                 outgoing.completed = Some(ctx.now);
                 let margin = margin(ctx, core, from);
                 ctx.transfers.follow_log(ctx.now, id(core, from), margin, 0);
-                legacy::probe_snapshot(ctx, core, from, at);
+                legacy::probe_snapshot(ctx.now, &mut ctx.net, core, from, at);
                 true
             }
             SnapshotResult::Busy | SnapshotResult::Failed => false,

@@ -47,7 +47,7 @@ impl Replica {
         let commit = self.core.state.commit;
         self.step_once(ctx, event, payloads);
         if self.core.leads() {
-            self.membership.announce_removals(ctx, &self.core, commit);
+            self.membership.announce_removals(&mut ctx.net, &mut ctx.reports, &self.core, commit);
         }
         if self.core.state.is_changing() {
             self.step_once(ctx, Event::Advance, Payloads::None);
@@ -189,7 +189,7 @@ impl Replica {
             });
         } else if self.last_response.is_repeated(ctx, core, &message) {
             core.note_whole(&mut ctx.records, || Fact::Dropped { to, message, after });
-        } else if self.membership.passes(ctx, core, to, &message) {
+        } else if self.membership.passes(&ctx.net, core, to, &message) {
             self.sender().send(ctx, to, message, after);
         } else {
             core.note(&mut ctx.records, &Fact::Dropped { to, message, after });
@@ -254,7 +254,7 @@ impl Replica {
         let own;
         let (mut entries, detached): (Vec<Entry>, &[Opening]) = match (append.origin, payloads) {
             (Origin::Proposed, Payloads::Proposed(requests)) => {
-                (self.proposals.append(ctx, (term, first), requests), &[])
+                (self.proposals.append(ctx.now, &mut ctx.entry_lists, (term, first), requests), &[])
             }
             (
                 Origin::Received,
@@ -278,7 +278,7 @@ impl Replica {
                 (entries.collect(), &[])
             }
             _ => {
-                own = super::histories::open_term(ctx, &self.core, first);
+                own = super::histories::open_term(&mut ctx.numbers, &self.core, first);
                 (vec![own.0], own.1.as_slice())
             }
         };

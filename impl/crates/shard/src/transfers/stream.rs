@@ -152,9 +152,9 @@ impl Stream {
 
     /// The receiver has refused a frame, and expects `next`. Returns whether the stream can go on.
     /// The refusal of an earlier probe says nothing about what is in flight now.
-    pub(crate) fn on_refusal(&mut self, ctx: &mut Context, next: u64) -> bool {
+    pub(crate) fn on_refusal(&mut self, transfers: &mut Transfers, next: u64) -> bool {
         let is_lost = self.refusable.pop_front().is_some_and(|it| it.is_probe && next < it.before);
-        !is_lost || self.resume_at(&mut ctx.transfers, next)
+        !is_lost || self.resume_at(transfers, next)
     }
 
     /// The connection broke, so earlier frames will not be refused any more.

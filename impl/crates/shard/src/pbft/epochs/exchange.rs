@@ -25,8 +25,8 @@ use std::{cmp::Ordering, collections::BTreeSet};
 const CERTIFICATES_MAX: usize = 8;
 
 impl Core {
-    fn tell(&self, ctx: &mut Context, to: NodeId, body: EpochBody) {
-        self.send(ctx, to, Lane::Control, &PbftBody::Epoch(body));
+    fn tell(&self, net: &mut Network, to: NodeId, body: EpochBody) {
+        self.send(net, to, Lane::Control, &PbftBody::Epoch(body));
     }
 
     /// The other members and learners.
@@ -35,8 +35,8 @@ impl Core {
         self.others().chain(learners).collect()
     }
 
-    pub(super) fn tell_all(&self, ctx: &mut Context, body: &EpochBody) {
-        self.audience().into_iter().for_each(|to| self.tell(ctx, to, body.clone()));
+    pub(super) fn tell_all(&self, net: &mut Network, body: &EpochBody) {
+        self.audience().into_iter().for_each(|to| self.tell(net, to, body.clone()));
     }
 }
 
@@ -46,7 +46,7 @@ impl Replica {
         match epoch.cmp(&self.core.epoch().number) {
             Ordering::Equal => return true,
             Ordering::Greater => {
-                self.core.tell(ctx, node, self.reconfiguration().ballots_frame(None))
+                self.core.tell(&mut ctx.net, node, self.reconfiguration().ballots_frame(None))
             }
             Ordering::Less => {
                 self.epoch.handover.informed.remove(&node);
@@ -55,7 +55,7 @@ impl Replica {
                 {
                     let lacking = self.membership.epochs.certificates.iter().skip(epoch as usize);
                     let lacking = lacking.take(CERTIFICATES_MAX).cloned().collect();
-                    self.core.tell(ctx, node, EpochBody::Certificates(epoch, lacking));
+                    self.core.tell(&mut ctx.net, node, EpochBody::Certificates(epoch, lacking));
                 }
             }
         }
@@ -109,7 +109,11 @@ impl Replica {
                     let own = self.core.signer.seat();
                     self.core
                         .trace_epoch(&mut ctx.records, || EpochFact::Signed(own, begun.clone()));
-                    self.core.tell(ctx, from, self.reconfiguration().ballots_frame(Some(begun)));
+                    self.core.tell(
+                        &mut ctx.net,
+                        from,
+                        self.reconfiguration().ballots_frame(Some(begun)),
+                    );
                 }
             }
         }
@@ -140,9 +144,9 @@ impl Replica {
                 return Err("the group runs a different service on this node");
             }
             self.membership.epochs.founding = it.epochs.founding.clone();
-            self.renew_signer(ctx);
+            self.renew_signer(&mut ctx.records);
             self.epoch.forget_signatures();
-            self.confirm_founders(ctx);
+            self.confirm_founders(&mut ctx.out, &mut ctx.records);
         }
         self.follow(ctx, 0, &it.epochs.certificates);
         self.settle(ctx);
@@ -167,21 +171,21 @@ impl Replica {
         }
         if self.is_removed() {
             if !self.membership.is_needless && self.epoch.handover.is_time_to_invite(ctx) {
-                self.core.tell_all(ctx, &EpochBody::Leaving(self.core.epoch().number));
+                self.core.tell_all(&mut ctx.net, &EpochBody::Leaving(self.core.epoch().number));
             }
             return;
         }
         if ctx.leadership.pace.beats(self.core.key.local.0) {
             if !self.core.has_seat() || !self.epoch.handover.ballots.of(own).is_empty() {
-                self.core.tell_all(ctx, &self.reconfiguration().ballots_frame(None));
+                self.core.tell_all(&mut ctx.net, &self.reconfiguration().ballots_frame(None));
             }
             if let Some(change) = self.reconfiguration().change() {
-                self.core.tell_all(ctx, &EpochBody::Change(epoch.number, change.clone()));
+                self.core.tell_all(&mut ctx.net, &EpochBody::Change(epoch.number, change.clone()));
             }
         }
         let uninformed = self.reconfiguration().uninformed(&ctx.net);
         if !uninformed.is_empty() && self.epoch.handover.is_time_to_invite(ctx) {
-            self.reconfiguration().invite(ctx, &uninformed, &self.genesis);
+            self.reconfiguration().invite(&mut ctx.net, &uninformed, &self.genesis);
         }
     }
 }
@@ -211,13 +215,13 @@ impl Reconfiguration<'_> {
             .collect()
     }
 
-    fn invite(self, ctx: &mut Context, invited: &[NodeId], genesis: &str) {
+    fn invite(self, net: &mut Network, invited: &[NodeId], genesis: &str) {
         let approvals = || Some(self.handover.ballots.resolution(Stage::Approve, self.next()?));
         let invitation = Members::InviteToEpoch(Box::new(EpochInvitation {
             epochs: self.membership.epochs.clone(),
             genesis: genesis.to_owned(),
             wanted: self.change().cloned().or_else(approvals),
         }));
-        invited.iter().for_each(|to| ctx.net.send_members(&self.core.route(*to), &invitation));
+        invited.iter().for_each(|to| net.send_members(&self.core.route(*to), &invitation));
     }
 }

@@ -27,6 +27,7 @@ use crate::{
     context::{Context, Network},
     io::{Lifecycle, Outputs},
     timers::Millis,
+    trace::Keeper,
 };
 use ballots::Ballots;
 use reconfiguration::Reconfiguration;
@@ -112,19 +113,16 @@ impl Replica {
         Some((since, HardState::new(self.core.view(), None)))
     }
 
-    pub(super) fn save_membership(&mut self, ctx: &mut Context) {
-        let ticket = self.log.save_members(ctx, self.membership.to_bytes());
+    pub(super) fn save_membership(&mut self, out: &mut Outputs, records: &mut Keeper) {
+        let ticket = self.log.save_members(out, self.membership.to_bytes());
         let approved = &self.membership.approved;
-        self.core.trace_epoch(&mut ctx.records, || EpochFact::Saving {
-            ticket,
-            approved: approved.clone(),
-        });
+        self.core.trace_epoch(records, || EpochFact::Saving { ticket, approved: approved.clone() });
     }
 
     /// Others have signed under the founders' keys, so the configuration may change from now on.
-    pub(super) fn confirm_founders(&mut self, ctx: &mut Context) {
+    pub(super) fn confirm_founders(&mut self, out: &mut Outputs, records: &mut Keeper) {
         if !std::mem::replace(&mut self.membership.is_confirmed, true) {
-            self.save_membership(ctx);
+            self.save_membership(out, records);
         }
     }
 
@@ -138,22 +136,22 @@ impl Replica {
         self.hand_over(ctx);
     }
 
-    fn renew_signer(&mut self, ctx: &mut Context) {
+    fn renew_signer(&mut self, records: &mut Keeper) {
         let signer = self.membership.signer(self.core.signer.keys(), self.core.state.id, u64::MAX);
         self.core.params =
             params(&signer.epoch().members).unwrap_or_else(|_| self.core.params.clone());
         self.core.signer = Arc::new(signer.behind(self.log.record.base));
         self.checkpoints.forget_votes();
-        self.reconfiguration().trace_entered(ctx);
+        self.reconfiguration().trace_entered(records);
     }
 
     /// This node may have forgotten what it signed. It goes on as a learner, under a new key.
     pub(super) fn give_up_key(&mut self, ctx: &mut Context) {
         (self.membership.salt, self.membership.approved) = (Some(ctx.salt), None);
-        self.renew_signer(ctx);
+        self.renew_signer(&mut ctx.records);
         self.epoch.forget_signatures();
-        self.save_membership(ctx);
-        self.log.unfence(ctx, stored(&self.core.params, self.core.state.hard));
+        self.save_membership(&mut ctx.out, &mut ctx.records);
+        self.log.unfence(&mut ctx.out, stored(&self.core.params, self.core.state.hard));
         self.clients.abandon_bundles(ctx, crate::intake::STOPPED);
     }
 
@@ -182,7 +180,7 @@ impl Replica {
         self.core.learners = nodes.filter(|it| !self.core.params.members().contains(*it)).collect();
         ctx.net.may_lie.extend(&self.core.learners);
         if has_news {
-            self.core.tell_all(ctx, &self.reconfiguration().ballots_frame(None));
+            self.core.tell_all(&mut ctx.net, &self.reconfiguration().ballots_frame(None));
         }
         let (members, ballots) = (&self.core.epoch().members, &self.epoch.handover.ballots);
         if let Some((next, change)) = next.as_ref().zip(self.log.change.as_ref())
@@ -222,7 +220,7 @@ impl Replica {
         let may_delete = Paper::deletes(members, has_begun, self.log.change_index());
         let is_needless = self.is_removed() && (self.membership.is_needless || may_delete);
         if std::mem::replace(&mut self.membership.is_needless, is_needless) != is_needless {
-            self.save_membership(ctx);
+            self.save_membership(&mut ctx.out, &mut ctx.records);
         }
     }
 
@@ -232,7 +230,7 @@ impl Replica {
         let Some(last) = certificates.last().cloned() else { return };
         let ended = self.core.epoch().number + certificates.len() as u64 - 1;
         self.core.learners = last.ballot.next.nodes();
-        self.core.tell_all(ctx, &EpochBody::Certificates(ended, vec![last]));
+        self.core.tell_all(&mut ctx.net, &EpochBody::Certificates(ended, vec![last]));
         self.core.learners.clear();
 
         let Membership { epochs, salt, .. } = &self.membership;
@@ -240,8 +238,8 @@ impl Replica {
         self.membership.epochs.certificates.extend_from_slice(certificates);
         self.reconfiguration().trace_certificates(&mut ctx.records);
         self.log.end_epoch();
-        self.renew_signer(ctx);
-        self.save_membership(ctx);
+        self.renew_signer(&mut ctx.records);
+        self.save_membership(&mut ctx.out, &mut ctx.records);
         let (number, base) = (self.core.epoch().number, self.core.epoch().base);
         self.epoch.replace(ctx, &self.core);
         self.peers.end_epoch(&self.core);
@@ -266,7 +264,7 @@ impl Replica {
                 "this node was removed from the group; the write may still be committed",
             );
         }
-        self.multicast_standing(ctx);
+        self.multicast_standing(&mut ctx.net);
         // The first primary is chosen by its id, and may be the member that is down.
         if self.core.votes() && !self.core.leads() && !ctx.net.links.contains(&self.core.primary())
         {

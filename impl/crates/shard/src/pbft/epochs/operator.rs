@@ -125,7 +125,7 @@ impl Replica {
             self.reconfiguration().check(ctx, next)?;
         }
         self.membership.approved = next;
-        self.save_membership(ctx);
+        self.save_membership(&mut ctx.out, &mut ctx.records);
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 //! verified again, but only if the run is traced.
 
 use super::reconfiguration::Reconfiguration;
-use crate::{context::Context, pbft::core::Core, trace::Keeper};
+use crate::{pbft::core::Core, trace::Keeper};
 use roadstead_base::epochs::Epoch;
 use roadstead_spec::{
     Index,
@@ -31,9 +31,9 @@ impl Core {
 }
 
 impl Reconfiguration<'_> {
-    pub(in crate::pbft) fn trace_entered(self, ctx: &mut Context) {
+    pub(in crate::pbft) fn trace_entered(self, records: &mut Keeper) {
         let epoch = self.core.epoch();
-        self.core.trace_epoch(&mut ctx.records, || EpochFact::Entered {
+        self.core.trace_epoch(records, || EpochFact::Entered {
             epoch: epoch.number,
             base: epoch.base,
             members: epoch.members.clone(),
@@ -44,9 +44,9 @@ impl Reconfiguration<'_> {
     }
 
     /// Records the change, if it is among the entries that were appended from `first` on.
-    pub(in crate::pbft) fn trace_ordered(self, ctx: &mut Context, first: Index) {
+    pub(in crate::pbft) fn trace_ordered(self, records: &mut Keeper, first: Index) {
         if let Some(change) = self.log.change.as_ref().filter(|it| it.at.index >= first) {
-            self.core.trace_epoch(&mut ctx.records, || EpochFact::Ordered {
+            self.core.trace_epoch(records, || EpochFact::Ordered {
                 at: change.at,
                 ballot: change.resolution.ballot.clone(),
                 signers: signers(self.core.epoch(), &change.resolution),
