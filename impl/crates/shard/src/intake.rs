@@ -197,7 +197,7 @@ impl Intake {
         }
         let clock = self.classifier.clock.filter(|_| is_write)?;
         if self.classifier.keeps_journal {
-            let is_dated = ctx.peers.clocks.dates_journals && !self.is_renewal(request);
+            let is_dated = ctx.net.clocks.dates_journals && !self.is_renewal(request);
             return (is_dated && !self.date_journal(ctx, time))
                 .then_some(Rejection::NotLeader { leader: None });
         }
@@ -218,7 +218,7 @@ impl Intake {
         ctx: &mut Context,
         time: impl FnOnce(&Context) -> Option<u64>,
     ) -> bool {
-        let is_on = self.classifier.keeps_journal && ctx.peers.clocks.dates_journals;
+        let is_on = self.classifier.keeps_journal && ctx.net.clocks.dates_journals;
         let clock = self.classifier.clock.filter(|_| is_on);
         let Some((clock, time)) = clock.and_then(|it| Some((it, time(ctx)?))) else { return false };
         if self.time.replace(time) != Some(time) {
@@ -253,7 +253,8 @@ impl Intake {
         self.admit_above(self.floor, ctx, request, rejection);
     }
 
-    fn admit_above(
+    /// The same with another floor. Without one, a stale read sees this member as it is.
+    pub(crate) fn admit_above(
         &mut self,
         floor: Option<Index>,
         ctx: &mut Context,
@@ -288,16 +289,6 @@ impl Intake {
         } else {
             self.arrived.push(request);
         }
-    }
-
-    /// The same without the floor: a stale read sees this member as it is.
-    pub(crate) fn admit_as_is(
-        &mut self,
-        ctx: &mut Context,
-        request: Request,
-        rejection: Option<Rejection>,
-    ) {
-        self.admit_above(None, ctx, request, rejection);
     }
 
     /// A client has got the leader's answer as of `index`. The applier has entries through `given`.

@@ -14,7 +14,7 @@ impl Shard {
     /// So many bytes of bulk data go to this peer with the next turn; the rest waits in the log.
     /// Without this call it is not bounded.
     pub fn set_bulk_room(&mut self, peer: NodeId, bytes: usize) {
-        self.ctx.quotas.bulk_room.insert(peer, bytes);
+        self.ctx.net.bulk_room.insert(peer, bytes);
     }
 
     /// From now on outputs report what groups have applied.
@@ -41,7 +41,7 @@ impl Shard {
     /// The disk has so much room from now on.
     pub fn set_room(&mut self, now: Millis, room: Room) {
         self.ctx.space.set(now, room);
-        self.groups.check_all_sleepers(&mut self.ctx);
+        self.groups.check_all_sleepers(&mut self.ctx.sleepers);
     }
 
     /// The disk has so many free bytes beyond its reserve.
@@ -57,19 +57,19 @@ impl Shard {
     /// The states of all groups together have shrunk to so many bytes: the logs follow.
     pub fn state_shrank(&mut self, now: Millis, bytes: u64) {
         self.ctx.space.state_shrank(now, bytes);
-        self.groups.check_all_sleepers(&mut self.ctx);
+        self.groups.check_all_sleepers(&mut self.ctx.sleepers);
         self.checkpoint.wanted = true;
     }
 
     /// Whether tenants' logs get the time. All their members must understand that command.
     pub const fn date_journals(&mut self, is_on: bool) {
-        self.ctx.peers.clocks.dates_journals = is_on;
+        self.ctx.net.clocks.dates_journals = is_on;
     }
 
     /// Passes in the machine's clocks, before a turn. Groups that keep a time, as contract groups
     /// do, need it to accept writes.
     pub fn set_wall_clock(&mut self, now: Millis, reading: Reading) {
-        self.ctx.peers.clocks.set_own(self.ctx.options.node, now, reading);
+        self.ctx.net.clocks.set_own(self.ctx.options.node, now, reading);
     }
 
     /// Names the replicas that may have gone back in time, before they are opened.
@@ -95,18 +95,18 @@ impl Shard {
 
     /// Which data folder a node has. Those who are invited to a group of it are told.
     pub fn set_store(&mut self, node: NodeId, store: StoreId) {
-        self.ctx.peers.stores.insert(node, store);
+        self.ctx.net.stores.insert(node, store);
     }
 
     /// These addresses go to all peers that are connected, and to each one that connects.
     pub fn share_addresses(&mut self, addresses: Vec<(NodeId, Address)>) {
-        self.announcements.share(&mut self.ctx, addresses);
+        self.announcements.share(self.ctx.now, &self.ctx.options, &mut self.ctx.net, addresses);
     }
 
     /// Sets this node's priority in one Raft group, or in all that have none of their own.
     pub fn set_priority(&mut self, group: Option<GroupId>, priority: u8) {
         self.ctx.leadership.priorities.own.set(group, priority);
         self.ctx.leadership.priorities.are_used |= priority != DEFAULT;
-        self.groups.check_all_sleepers(&mut self.ctx);
+        self.groups.check_all_sleepers(&mut self.ctx.sleepers);
     }
 }

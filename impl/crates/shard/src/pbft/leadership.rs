@@ -58,7 +58,7 @@ impl Replica {
 impl Transferring<'_> {
     fn check(&self, ctx: &Context, to: NodeId) -> Result<(), NotPassedOn> {
         let Self { core, peers, .. } = self;
-        let is_away = |it: &NodeId| !ctx.peers.links.contains(it) || peers.absent.contains(it);
+        let is_away = |it: &NodeId| !ctx.net.links.contains(it) || peers.absent.contains(it);
         let has_quorum = core.others().filter(|it| !is_away(it)).count() + 1 >= core.quorum();
         let is_ready = core.votes()
             && self.log.is_open()
@@ -90,7 +90,7 @@ impl Transferring<'_> {
             && self.leadership.is_new(&core.params, core.view(), view, target)
             && core.signer.has_signed(Paper::primary(&core.params, view), &statement, &signature)
         {
-            core.multicast_control(ctx, &PbftBody::Transfer { view, target, signature });
+            core.multicast(&mut ctx.net, &PbftBody::Transfer { view, target, signature });
             let (clock, owes_checkpoint) = (self.clock(ctx), self.owes_checkpoint(ctx));
             self.leadership.on_request(&core.state, (view, target), clock, owes_checkpoint);
         }

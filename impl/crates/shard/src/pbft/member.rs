@@ -3,7 +3,7 @@
 use super::{Replica, apply, evidence::equivocation, state_transfer::Snapshot, step::NO_PAYLOAD};
 use crate::{
     condition::{Condition, Trouble},
-    context::{Context, PeerNodes, Requests},
+    context::{Context, Network, Requests},
     halt::Halt,
     intake::{Intake, STOPPED, machine_request},
     io::{LogRead, Operation, Origin, ReadFor, ReplyTo, Request},
@@ -50,11 +50,6 @@ impl Member for Replica {
         self.settle(ctx);
     }
 
-    fn admit_large(&mut self, ctx: &mut Context) {
-        self.clients.intake.admit_large(ctx.now, &mut ctx.quotas);
-        self.flush_arrived(ctx);
-    }
-
     fn frame(
         &mut self,
         ctx: &mut Context,
@@ -92,10 +87,7 @@ impl Member for Replica {
         match outcome {
             Outcome::Applied { through, answers, content } => {
                 core.trace(&mut ctx.records, || PbftFact::Applied(content));
-                self.apply.done(ctx, through);
-                if ctx.reports.tells_applied {
-                    ctx.out.applied.push((core.group, through.index));
-                }
+                self.apply.done(ctx, core.group, through);
                 self.clients.on_applied(ctx, core, &self.log.tail, through, answers);
                 self.clients.intake.run_reads(ctx, self.apply.given);
                 self.clients.flush(ctx, core, &self.peers, &mut self.epoch.batcher);
@@ -131,10 +123,7 @@ impl Member for Replica {
             }
             Outcome::Installed { applied, .. } => {
                 core.trace(&mut ctx.records, || PbftFact::Installed(applied));
-                self.apply.done(ctx, applied);
-                if ctx.reports.tells_applied {
-                    ctx.out.applied.push((core.group, applied.index));
-                }
+                self.apply.done(ctx, core.group, applied);
             }
             Outcome::SnapshotOpened { transfer, .. } => {
                 if self.checkpoints.is_hashing(Snapshot(transfer.number)) {
@@ -153,7 +142,7 @@ impl Member for Replica {
                 self.checkpoints.on_snapshot_gone(Snapshot(transfer.number));
             }
             Outcome::StageWants { transfer, sequence } => {
-                self.state_receiver.pull(ctx, core, transfer, sequence);
+                self.state_receiver.pull(&mut ctx.net, core, transfer, sequence);
             }
             Outcome::Staged { transfer, epoch, .. } => {
                 if let Some(event) = self.state_receiver.on_staged(&self.log.chain, transfer, epoch)
@@ -208,7 +197,7 @@ impl Member for Replica {
         let core = &self.core;
         self.epoch.timer.ticks_since_commit += 1;
         if ctx.leadership.pace.beats(core.key.local.0) || self.is_busy() {
-            self.multicast_standing(ctx);
+            self.multicast_standing(&mut ctx.net);
         }
         self.clients.expire(ctx);
         self.clients.drop_future_times(ctx, core);
@@ -216,7 +205,7 @@ impl Member for Replica {
 
         let needs_state = !self.is_removed()
             && self.epoch.timer.is_stalled()
-            && self.epoch.catch_up.needs_state(&ctx.peers, core, &self.peers);
+            && self.epoch.catch_up.needs_state(&ctx.net, core, &self.peers);
         self.epoch.state_sender.tick(ctx, core, self.checkpoints.has_digest_pending());
         self.state_receiver.tick(ctx, core, needs_state);
         if self.is_checkpoint_wanted()
@@ -230,7 +219,7 @@ impl Member for Replica {
         let unserved = self.clients.bundles.oldest(self.apply.released);
         self.epoch.timer.update(ctx, core, &self.peers, &self.epoch.batcher, unserved);
         if self.epoch.timer.poll_retransmit(ctx, core) {
-            self.sending().retransmit(ctx);
+            self.sending().retransmit(&ctx.options, &mut ctx.net);
         }
         let core = &self.core;
         let change = self.epoch.handover.unordered(&self.log).map(|(_, since)| *since);
@@ -252,7 +241,7 @@ impl Member for Replica {
                 self.checkpoints.overdue,
             )
         {
-            self.clients.multicast(ctx, core);
+            self.clients.multicast(&ctx.options, &mut ctx.net, core);
             if !self.epoch.timer.is_ahead(ctx, core) {
                 self.step(ctx, Event::Impatient, &NO_PAYLOAD);
             }
@@ -296,7 +285,7 @@ impl Member for Replica {
         let wanted_checkpoint = self.epoch.state_sender.wants_checkpoint();
         self.epoch.state_sender.pump(ctx, &self.core);
         if self.epoch.state_sender.wants_checkpoint() && !wanted_checkpoint {
-            self.multicast_standing(ctx);
+            self.multicast_standing(&mut ctx.net);
         }
         self.settle(ctx);
     }
@@ -448,7 +437,7 @@ impl Member for Replica {
         let evidence = self.log.record.evidence.iter();
         status.equivocations =
             evidence.filter_map(|it| equivocation(core, &self.membership, it)).collect();
-        let leaderless = || self.unavailable(&ctx.peers).map(|why| format!("no leader: {why}"));
+        let leaderless = || self.unavailable(&ctx.net).map(|why| format!("no leader: {why}"));
         status.unavailable = self.reconfiguration().without_seat().or_else(leaderless);
     }
 
@@ -500,9 +489,9 @@ impl Replica {
         requests.crashed.update(self.core.key.local, self.apply.given, floor);
     }
 
-    pub(super) fn multicast_standing(&self, ctx: &mut Context) {
+    pub(super) fn multicast_standing(&self, net: &mut Network) {
         if self.core.has_seat() {
-            self.core.announce(ctx, &PbftBody::Standing(self.standing()));
+            self.core.announce(net, &PbftBody::Standing(self.standing()));
         }
     }
 
@@ -516,10 +505,10 @@ impl Replica {
     }
 
     /// Why the group has no leader just now.
-    fn unavailable(&self, peers: &PeerNodes) -> Option<String> {
+    fn unavailable(&self, net: &Network) -> Option<String> {
         let core = &self.core;
         let (quorum, members) = (core.quorum(), core.params.members().len());
-        let is_away = |id: &NodeId| !peers.links.contains(id) || self.peers.absent.contains(id);
+        let is_away = |id: &NodeId| !net.links.contains(id) || self.peers.absent.contains(id);
         let away: Vec<String> = core.others().filter(is_away).map(|id| id.to_string()).collect();
         if core.others().count() + 1 - away.len() < quorum {
             let away = away.join(", ");

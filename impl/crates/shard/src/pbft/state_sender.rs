@@ -7,7 +7,7 @@ use super::{
     state_transfer::{REFUSAL, Snapshot},
 };
 use crate::{
-    context::{Context, PeerNodes},
+    context::{Context, Network},
     io::Outputs,
     timers::Millis,
     transfers::{Margin, SILENT_TIMEOUTS, STALLED_TIMEOUTS, Transfers, stream::Stream},
@@ -58,8 +58,8 @@ impl Outgoing {
     }
 
     /// A receiver that has restarted ignores the chunks, which would delay its next transfer.
-    fn is_orphaned(&self, peers: &PeerNodes) -> bool {
-        self.stream.is_some() && peers.boots.get(&self.to).copied() != self.boot
+    fn is_orphaned(&self, net: &Network) -> bool {
+        self.stream.is_some() && net.boots.get(&self.to).copied() != self.boot
     }
 
     fn is_over(&self, ctx: &Context) -> bool {
@@ -132,7 +132,7 @@ impl StateSender {
             ctx.transfers.queue_snapshot(ctx.now, id(core, to), margin);
         } else if let Some(proof) = it.offered.take() {
             // The offer was lost, or the receiver had no room.
-            self.offer(ctx, core, &proof);
+            self.offer(&mut ctx.net, core, &proof);
         }
     }
 
@@ -159,12 +159,12 @@ impl StateSender {
     }
 
     /// Offers the snapshots at a checkpoint for which f + 1 members have signed.
-    pub(super) fn offer(&mut self, ctx: &mut Context, core: &Core, proof: &Proof) {
+    pub(super) fn offer(&mut self, net: &mut Network, core: &Core, proof: &Proof) {
         for it in self.0.iter_mut().filter(|it| it.offered.is_none()) {
             if let Some((Snapshot(number), _)) = it.snapshot.filter(|(_, of)| of.at == proof.at) {
                 let Proof { at, view, state, votes } = it.offered.insert(proof.clone()).clone();
                 let offer = StateTransfer::Offer { number, at, view, state, votes };
-                core.send(ctx, it.to, Lane::Control, &PbftBody::State(offer));
+                core.send(net, it.to, Lane::Control, &PbftBody::State(offer));
             }
         }
     }
@@ -182,14 +182,14 @@ impl StateSender {
         };
         it.heard = ctx.now;
         if it.stream.is_none() {
-            it.boot = ctx.peers.boots.get(&from).copied();
+            it.boot = ctx.net.boots.get(&from).copied();
         }
         let stream =
             it.stream.get_or_insert(Stream::new(ctx.now, core.key, from, snapshot.id(core)));
         let next = sequence & !REFUSAL;
         let goes_on = stream.acknowledge(ctx.now, &mut ctx.transfers, next)
             || next == sequence
-            || stream.on_refusal(ctx, next);
+            || stream.on_refusal(&mut ctx.transfers, next);
         if !goes_on || stream.is_delivered() {
             self.end(ctx, core, |it| it.to == from);
         }
@@ -217,18 +217,18 @@ impl StateSender {
 
     /// Notes whose turn has come, and sends what the window allows.
     pub(super) fn pump(&mut self, ctx: &mut Context, core: &Core) {
-        self.end_if(ctx, core, |it, ctx| it.is_orphaned(&ctx.peers));
+        self.end_if(ctx, core, |it, ctx| it.is_orphaned(&ctx.net));
         for it in &mut self.0 {
             if ctx.transfers.is_admitted(id(core, it.to)) {
                 it.admitted.get_or_insert(ctx.now);
             }
-            while ctx.peers.links.contains(&it.to)
+            while ctx.net.links.contains(&it.to)
                 && let (Some((Snapshot(number), _)), Some(stream)) = (it.snapshot, &mut it.stream)
                 && let Some(chunk) = stream.probe(ctx).or_else(|| stream.next_chunk(ctx))
             {
                 let Chunk { sequence, done, ref items, .. } = chunk;
                 let piece = StateTransfer::Piece { number, sequence, done, items };
-                core.send(ctx, it.to, Lane::Bulk, &PbftBody::State(piece));
+                core.send(&mut ctx.net, it.to, Lane::Bulk, &PbftBody::State(piece));
             }
         }
     }

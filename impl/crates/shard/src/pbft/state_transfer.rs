@@ -8,8 +8,11 @@
 
 use super::{chain::Chain, checkpoints::Proof, core::Core};
 use crate::{
-    context::Context, io::Outputs, signing::signer::Statement, timers::Millis,
-    transfers::stream::PROBE,
+    context::{Context, Network},
+    io::Outputs,
+    signing::signer::Statement,
+    timers::Millis,
+    transfers::{is_overdue, stream::PROBE},
 };
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
 use roadstead_base::env::batch_size;
@@ -39,7 +42,7 @@ pub(super) struct Snapshot(pub(super) u64);
 
 impl Snapshot {
     pub(super) fn open(ctx: &mut Context, core: &Core, to: NodeId) -> Self {
-        let snapshot = Self(ctx.options.boot << 32 | ctx.number() & u64::from(u32::MAX));
+        let snapshot = Self(ctx.numbers.transfer(ctx.options.boot));
         let transfer = snapshot.id(core);
         ctx.out.job(
             core.key,
@@ -79,7 +82,7 @@ pub(super) struct StateReceiver {
 #[derive(Debug)]
 struct Incoming {
     transfer: TransferId,
-    /// Its name for the applier; see [`Context::staging_id`].
+    /// Its name for the applier; see [`crate::context::Numbers::staging_id`].
     staging: TransferId,
     proof: Proof,
     hash: Sha256,
@@ -106,15 +109,15 @@ impl Incoming {
     }
 
     /// An empty fetch tells all members after which entry their logs will be needed.
-    fn announce(&self, ctx: &mut Context, core: &Core) {
+    fn announce(&self, net: &mut Network, core: &Core) {
         let at = self.proof.at;
         let fetch = Fetch { after: at.index, wanted: Some(at), signature_only: true };
-        core.multicast(ctx, &PbftBody::Fetch(fetch));
+        core.multicast(net, &PbftBody::Fetch(fetch));
     }
 
-    fn ask(&self, ctx: &mut Context, core: &Core, sequence: u64) {
+    fn ask(&self, net: &mut Network, core: &Core, sequence: u64) {
         let ask = StateTransfer::Ask { number: self.transfer.number, sequence };
-        core.send(ctx, self.transfer.sender, Lane::Control, &PbftBody::State(ask));
+        core.send(net, self.transfer.sender, Lane::Control, &PbftBody::State(ask));
     }
 }
 
@@ -128,17 +131,17 @@ impl StateReceiver {
         let pulling = self.incoming.as_ref().filter(|it| it.staged.is_none());
         if let Some(it) = pulling.filter(|_| now.since(self.announced) >= timeout) {
             self.announced = now;
-            it.announce(ctx, core);
+            it.announce(&mut ctx.net, core);
         }
         match pulling {
-            Some(it) if ctx.is_overdue(it.heard, 0, self.timeouts) => {
+            Some(it) if is_overdue(ctx, it.heard, 0, self.timeouts) => {
                 self.timeouts = (self.timeouts + 1).min(DOUBLINGS_MAX);
                 self.abort(&mut ctx.out, core);
             }
             // The last request may have been lost.
             Some(it) if now.since(it.heard.max(self.asked)) >= timeout => {
                 self.asked = now;
-                it.ask(ctx, core, it.next);
+                it.ask(&mut ctx.net, core, it.next);
             }
             _ => {}
         }
@@ -146,9 +149,9 @@ impl StateReceiver {
             (self.asked, self.attempts) = (now, self.attempts + 1);
             // Groups begin with different members, to spread the load.
             let nth = self.attempts / ATTEMPTS_PER_MEMBER + core.group.get() as usize;
-            if let Some(to) = core.nth_connected(&ctx.peers, nth) {
+            if let Some(to) = core.nth_connected(&ctx.net, nth) {
                 self.source = Some(to);
-                core.send(ctx, to, Lane::Control, &PbftBody::State(StateTransfer::Wanted));
+                core.send(&mut ctx.net, to, Lane::Control, &PbftBody::State(StateTransfer::Wanted));
             }
         }
     }
@@ -174,7 +177,8 @@ impl StateReceiver {
         {
             return;
         }
-        let (staging, entry) = (ctx.staging_id(id.sender), EntryId { term: view, index: at.index });
+        let (staging, entry) =
+            (ctx.numbers.staging_id(id.sender), EntryId { term: view, index: at.index });
         ctx.out.job(core.key, Work::StageBegin { transfer: staging, at: entry });
         // If this transfer fails, the next member is asked.
         self.attempts = (self.attempts + 1).next_multiple_of(ATTEMPTS_PER_MEMBER);
@@ -191,9 +195,9 @@ impl StateReceiver {
     }
 
     /// The applier is ready for the chunk with this sequence number.
-    pub(super) fn pull(&self, ctx: &mut Context, core: &Core, staging: TransferId, next: u64) {
+    pub(super) fn pull(&self, net: &mut Network, core: &Core, staging: TransferId, next: u64) {
         let incoming = self.incoming.iter().filter(|it| it.staging == staging);
-        incoming.for_each(|it| it.ask(ctx, core, next));
+        incoming.for_each(|it| it.ask(net, core, next));
     }
 
     pub(super) fn stage(
@@ -206,7 +210,7 @@ impl StateReceiver {
         let Some(it) = self.incoming.as_mut().filter(|it| it.transfer == id) else { return };
         let chunk = chunk(it.staging);
         if chunk.sequence == PROBE {
-            return it.ask(ctx, core, it.next | REFUSAL);
+            return it.ask(&mut ctx.net, core, it.next | REFUSAL);
         } else if it.next != chunk.sequence || it.staged.is_some() {
             return;
         }
@@ -214,7 +218,7 @@ impl StateReceiver {
         if it.verify(&chunk) {
             if chunk.done {
                 self.timeouts = 0;
-                it.ask(ctx, core, it.next);
+                it.ask(&mut ctx.net, core, it.next);
             }
             return ctx.out.job(core.key, Work::StageChunk { transfer: it.staging, chunk });
         }

@@ -21,7 +21,7 @@ use roadstead_spec::{
     EntryId, Index, NodeId, crash, lease,
     outbox::Ticket,
     quiet::{self, Rest},
-    raft::{Event, Role},
+    raft::{Event, ReadId, Role},
     trace::Fact,
     wire::{ExtendedHeader, MessageType, WireError},
 };
@@ -56,11 +56,6 @@ impl Member for Replica {
         if self.intake.reads.has_arrived() {
             self.ask_read_index(ctx);
         }
-    }
-
-    fn admit_large(&mut self, ctx: &mut Context) {
-        self.intake.admit_large(ctx.now, &mut ctx.quotas);
-        self.flush_arrived(ctx);
     }
 
     fn frame(
@@ -110,7 +105,7 @@ impl Member for Replica {
                 self.pump_snapshots(ctx);
             }
             Outcome::SnapshotChunk { transfer, chunk } => {
-                sending.on_chunk(ctx, transfer, chunk);
+                sending.on_chunk(&mut ctx.out, transfer, chunk);
                 self.pump_snapshots(ctx);
             }
             Outcome::SnapshotGone { transfer, .. } => {
@@ -118,15 +113,17 @@ impl Member for Replica {
                 self.step(ctx, failed);
             }
             Outcome::StageWants { transfer, sequence } => {
-                receiving.wants(ctx, core, transfer, sequence);
+                receiving.wants(&mut ctx.net, core, transfer, sequence);
             }
             Outcome::Staged { transfer, at, epoch } => {
-                let received = receiving.staged(ctx, core, transfer, at, epoch);
+                let received = receiving.staged(&mut ctx.net, core, transfer, at, epoch);
                 self.step(ctx, received);
                 // If the core has not installed it in that step, it is not needed any more.
                 self.receiving.discard(&mut ctx.out, &self.core, transfer);
             }
-            Outcome::StageRefused { transfer, .. } => receiving.refused(ctx, core, transfer),
+            Outcome::StageRefused { transfer, .. } => {
+                receiving.refused(&mut ctx.net, core, transfer)
+            }
             // The shard and the slot handle these.
             Outcome::Answered { .. }
             | Outcome::Behind { .. }
@@ -190,7 +187,7 @@ impl Member for Replica {
         }
         self.track_catch_up(ctx);
         self.pump_snapshots(ctx);
-        self.copies.forget_ended(&ctx.peers, &self.core);
+        self.copies.forget_ended(&ctx.net, &self.core);
         if !self.is_busy() {
             self.log.evict(ctx, &self.core, self.apply.applied.index);
             self.shrink_to(QUEUE_ITEMS_KEPT);
@@ -258,7 +255,7 @@ impl Member for Replica {
     }
 
     fn recover(&mut self, ctx: &mut Context) {
-        let nonce = ctx.random(1..=u64::MAX);
+        let nonce = ctx.numbers.random(1..=u64::MAX);
         self.step(ctx, Event::Recover { nonce });
     }
 
@@ -431,7 +428,8 @@ impl Replica {
 
     /// Asks for a read index on behalf of all reads that have none.
     fn ask_read_index(&mut self, ctx: &mut Context) {
-        let id = ctx.read_id();
+        let id =
+            ReadId { node: ctx.options.node, boot: ctx.options.boot, number: ctx.numbers.next() };
         self.intake.reads.ask(id);
         self.step(ctx, Event::Read { id });
     }
@@ -448,7 +446,7 @@ impl Replica {
             self.lag.allow_for_copy();
         }
         let lags = self.lag.level() != Level::KeepsUp;
-        let leader = lags.then(|| reader(&ctx.peers, core, &self.histories)).flatten();
+        let leader = lags.then(|| reader(&ctx.net, core, &self.histories)).flatten();
         let before = std::mem::replace(&mut self.reader, leader);
         if let Some(old) = before.filter(|old| core.state.leader() != Some(*old)) {
             let went_there = |it: &Forwarded| it.is_query && (it.group, it.to) == (core.group, old);
@@ -460,10 +458,7 @@ impl Replica {
     }
 
     fn applied(&mut self, ctx: &mut Context, through: EntryId, answers: Vec<(Index, Answer)>) {
-        self.apply.done(ctx, through);
-        if ctx.reports.tells_applied {
-            ctx.out.applied.push((self.core.group, through.index));
-        }
+        self.apply.done(ctx, self.core.group, through);
         if self.proposals.len() > 0 {
             self.cadence.on_write(ctx, self.core.key.local);
         }
@@ -482,7 +477,7 @@ impl Replica {
             let led = self.leads();
             self.step(ctx, Event::ElectionTimeout);
             if !led {
-                self.membership.ask_if_removed(ctx, &self.core);
+                self.membership.ask_if_removed(&mut ctx.net, &self.core);
             }
         }
         self.election.arm(&mut ctx.timers, &self.core);
