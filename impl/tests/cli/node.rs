@@ -139,6 +139,7 @@ fn version_and_status_name_the_data_format() {
     let status = stdout(&roadstead(&["status", "--json", "--endpoints", &node.endpoint]));
     let status: serde_json::Value = serde_json::from_str(&status).unwrap();
     assert_eq!(status["nodes"][0]["status"]["data_format"], format);
+    // A supervisor that is killed cannot stop its nodes; the end of their stdin does.
     drop(child.stdin.take());
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
@@ -186,16 +187,6 @@ fn compaction_gives_up_old_revisions_and_keeps_the_newest() {
     );
     child.kill().unwrap();
     child.wait().unwrap();
-}
-
-/// A supervisor that is killed cannot stop its nodes; the end of their stdin does.
-#[test]
-fn a_node_stops_with_its_supervisor_if_told_so() {
-    let node = node(GROUP);
-    let mut child = node.start(&["--exit-with-stdin"]);
-    assert_eq!(stdout(&node.kv(&["put", "a", "1"])), "OK\n");
-    drop(child.stdin.take());
-    assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
 #[test]

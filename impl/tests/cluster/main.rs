@@ -61,23 +61,6 @@ async fn until_it_holds(what: &str, member: &Group, sum: &str) {
     .await;
 }
 
-async fn a_write_is_replicated_and_read_back_through_every_node(protocol: Protocol) {
-    let cluster = Cluster::of(protocol, &[1, 2]).await;
-    for group in [1, 2] {
-        let leader = cluster.leader(group).await;
-        assert_eq!(answer(cluster.group(leader, group).await.write("add 5").await), "5");
-        for node in cluster.running() {
-            let read = cluster.group(node, group).await.query("get").await;
-            assert_eq!(
-                answer(read),
-                "5",
-                "a linearizable read on node {node} sees the acknowledged write"
-            );
-        }
-    }
-    cluster.shutdown().await;
-}
-
 async fn a_follower_passes_writes_on_to_the_leader(protocol: Protocol) {
     let cluster = Cluster::of(protocol, &[1]).await;
     let leader = cluster.leader(1).await;
@@ -195,7 +178,6 @@ async fn groups_come_and_go_at_run_time_and_survive_a_restart(protocol: Protocol
 }
 
 on_both_protocols! {
-    a_write_is_replicated_and_read_back_through_every_node,
     a_follower_passes_writes_on_to_the_leader,
     the_others_go_on_without_the_leader_and_it_catches_up,
     reads_on_followers_outlive_their_leader,

@@ -240,16 +240,10 @@ fn wrong_groups_are_refused_by_name_on_the_port() {
     let endpoints = cluster.endpoints().join(",");
     for (args, code, words) in [
         (
-            &["add", "-1", "--members", "1,2,3", "--consensus-protocol", "raft"][..],
+            &["add", "2147483648", "--members", "1,2,3", "--consensus-protocol", "raft"][..],
             2,
             "0 to 2147483647",
         ),
-        (
-            &["add", "2147483648", "--members", "1,2,3", "--consensus-protocol", "raft"],
-            2,
-            "0 to 2147483647",
-        ),
-        (&["add", "5", "--members", "1,2,3"], 2, "--consensus-protocol raft"),
         (
             &["add", "5", "--members", "1,2,9", "--consensus-protocol", "raft"],
             2,

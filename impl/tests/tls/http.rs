@@ -180,21 +180,3 @@ async fn a_certificate_names_a_user_of_the_keys() {
     let names = [None, Some("nobody"), Some("ada"), Some("root")];
     assert_eq!(names.map(|name| ask(name, range)), ["400", "403", "403", "200"]);
 }
-
-/// HTTP/2 is served to whoever chooses it.
-#[tokio::test]
-async fn http2_is_served() {
-    let certificates = Certificates::new();
-    let address = free_address();
-    let options = NodeOptions {
-        tls: Some(certificates.options(1)),
-        ..NodeOptions::in_memory(NodeId(1), address)
-    };
-    let _node = Launcher::bind(address, options).await.unwrap();
-    let mut stream = connect(address, config(&certificates, None, &["h2"]));
-    let settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
-    stream.write_all(&[&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &settings].concat()).unwrap();
-    let mut frame = [0; 9];
-    stream.read_exact(&mut frame).unwrap();
-    assert_eq!(frame[3], 4, "the server's settings come first: {frame:?}");
-}

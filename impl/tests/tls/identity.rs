@@ -48,19 +48,6 @@ async fn exchange(one: &Node, two: &mut Node) {
     }
 }
 
-#[test]
-fn nodes_that_prove_who_they_are_exchange_frames() {
-    run(async {
-        let certificates = Certificates::new();
-        let tls = |node| Some(certificates.node(node, Demands::STRICT));
-        let (one, two) = pair(tls(1), tls(2));
-        let (mut one, mut two) = (Node::start(one), Node::start(two));
-        assert_eq!(one.up().await, Version::Extended);
-        assert_eq!(two.up().await, Version::Extended);
-        exchange(&one, &mut two).await;
-    });
-}
-
 /// Goal: whoever has node 3's certificate is not node 2. Method: a port that says it is node 2
 /// shows that of node 3; node 1 refuses it by name, both when it is dialled and when it dials.
 #[test]

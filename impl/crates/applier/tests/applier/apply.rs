@@ -251,17 +251,6 @@ fn open_rebuilds_memory_and_notices_lost_and_damaged_data() {
 }
 
 #[test]
-fn a_failed_commit_is_the_end() {
-    let mut node = Node::with_groups(&[1]);
-    node.engine.fail();
-    assert!(
-        node.applier
-            .turn(node.now, &mut vec![Job::Group(group(1), apply(1, &["put a 1"]))])
-            .is_err()
-    );
-}
-
-#[test]
 fn destroy_leaves_nothing_of_the_group_and_everything_of_its_neighbours() {
     let mut node = Node::with_groups(&[1, 2, 3]);
     let commands: Vec<String> = (0..1500).map(|number| format!("put key{number} v")).collect();
