@@ -3,10 +3,11 @@
 use crate::{
     admin,
     cluster::{Cluster, until},
+    steps::{edit, scratch},
 };
 use roadstead_harness::catalog::HOLD;
 use serde_json::{Value, json};
-use std::{collections::BTreeSet, fs, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 /// The ids of the catalogs of which a node has a replica, with their voters.
 fn catalogs(cluster: &Cluster, node: u32) -> Option<Vec<(Value, Value)>> {
@@ -41,8 +42,7 @@ fn a_cluster_adopts_once_no_node_is_down_or_holds_the_version_and_moves_nothing(
 
     cluster.node(3).kill();
     cluster.node(1).terminate();
-    let file = cluster.node(1).config();
-    fs::write(&file, fs::read_to_string(&file).unwrap().replace(HOLD, "")).unwrap();
+    edit(cluster.node(1), |text| text.replace(HOLD, ""));
     cluster.node(1).start();
     cluster.wait_until_connected();
     cluster.refuses("cluster pause", "no catalog yet: node 3 does not respond");
@@ -59,7 +59,7 @@ fn a_cluster_adopts_once_no_node_is_down_or_holds_the_version_and_moves_nothing(
     cluster.node(3).kill();
     let list: Value = serde_json::from_str(&cluster.does("group list --json")).unwrap();
     assert_eq!(list["missing"], json!([2]));
-    let file = cluster.nodes[0].folder.join("backup").display().to_string();
+    let file = scratch(&cluster, "backup");
     cluster.refuses(&format!("backup save {file} --without-node 3"), "group 2 of the catalog");
 }
 

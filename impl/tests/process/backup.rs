@@ -4,6 +4,7 @@
 use crate::{
     admin,
     cluster::{Cluster, roadstead, until},
+    steps::{run_at, scratch, wipe},
 };
 use bytes::Bytes;
 use roadstead::{
@@ -19,16 +20,12 @@ use std::{cell::Cell, fs, path::Path, process, sync::Arc, time::Duration};
 
 const TIME: Duration = Duration::from_secs(30);
 
-fn file(cluster: &Cluster, name: &str) -> String {
-    cluster.nodes[0].folder.join(name).display().to_string()
-}
-
 /// Saves a group 1 that makes several pieces. Returns the file and the group's digest.
 fn saved(cluster: &Cluster) -> (String, Value) {
     for key in 0..30 {
         cluster.does(&format!("kv put k{key} {} --group 1", "v".repeat(100_000)));
     }
-    let file = file(cluster, "all.backup");
+    let file = scratch(cluster, "all.backup");
     let listing: Value =
         serde_json::from_str(&cluster.does(&format!("backup save {file} --json"))).unwrap();
     (file, listing["groups"][0]["sha256"].clone())
@@ -100,10 +97,10 @@ async fn a_restore_goes_on_after_its_command_and_its_leader_have_died() {
     cluster.leader(9);
     let survivor = cluster.nodes.iter().find(|node| node.id != leader).unwrap();
     for request in ["get k0", "get k0 --consistency stale", "put early bird"] {
-        let words = format!("kv {request} --group 9 --timeout 1 --endpoints {}", survivor.endpoint);
+        let line = format!("kv {request} --group 9 --timeout 1");
         // On a busy machine the time may end during an attempt, which then has no answer.
         until("a refusal that names the restore", || {
-            let refused = roadstead(&Vec::from_iter(words.split(' ')));
+            let refused = run_at(&cluster, survivor.id, &line);
             assert!(!refused.status.success(), "{refused:?}");
             String::from_utf8_lossy(&refused.stderr).contains("being restored").then_some(())
         });
@@ -142,7 +139,7 @@ async fn neither_a_client_nor_two_members_replace_the_data_of_a_pbft_group() {
 
 /// Rolls group 1 back and forth while a follower is down.
 fn restore_in_place(mut cluster: Cluster) {
-    let file = file(&cluster, "all.backup");
+    let file = scratch(&cluster, "all.backup");
     let restore = format!("backup restore {file} --in-place --keep-revisions");
     cluster.does("kv put a saved");
     cluster.does(&format!("backup save {file}"));
@@ -196,7 +193,7 @@ fn a_pbft_group_is_restored_in_place_only_by_three_owners() {
 #[test]
 fn a_group_that_is_created_for_a_restore_stays_closed_across_restarts() {
     let mut cluster = Cluster::new(&[1], "").start_steady();
-    let file = file(&cluster, "all.backup");
+    let file = scratch(&cluster, "all.backup");
     cluster.does("kv put a saved");
     cluster.does(&format!("backup save {file}"));
     let spec = json!({ "id": 9, "members": [1, 2, 3], "consensus_protocol": "raft" });
@@ -206,17 +203,7 @@ fn a_group_that_is_created_for_a_restore_stays_closed_across_restarts() {
     cluster.kill_all();
     cluster.start_all();
     until("a refusal that names the restore", || {
-        let words = [
-            "kv",
-            "put",
-            "a",
-            "early",
-            "--group=9",
-            "--timeout=1",
-            "--endpoints",
-            cluster.endpoint(1),
-        ];
-        let refused = roadstead(&words);
+        let refused = run_at(&cluster, 1, "kv put a early --group=9 --timeout=1");
         assert!(!refused.status.success(), "{refused:?}");
         String::from_utf8_lossy(&refused.stderr).contains("being restored").then_some(())
     });
@@ -229,7 +216,7 @@ fn a_group_that_is_created_for_a_restore_stays_closed_across_restarts() {
 fn what_is_wrong_is_refused_before_anything_is_written() {
     let cluster = Cluster::new(&[1], "").start_steady();
     let (good, _) = saved(&cluster);
-    let (whole, bad) = (fs::read(&good).unwrap(), file(&cluster, "bad"));
+    let (whole, bad) = (fs::read(&good).unwrap(), scratch(&cluster, "bad"));
     let mut flipped = whole.clone();
     flipped[whole.len() - 1000] ^= 1;
     for (content, why) in [
@@ -269,7 +256,7 @@ fn what_is_wrong_is_refused_before_anything_is_written() {
 fn without_a_catalog_a_save_is_incomplete_while_a_node_is_down() {
     let mut cluster = Cluster::new(&[1], "").without_catalog();
     cluster.start_all();
-    let good = file(&cluster, "all.backup");
+    let good = scratch(&cluster, "all.backup");
     cluster.does("kv put a b");
     cluster.does(&format!("backup save {good}"));
     let whole = fs::read(&good).unwrap();
@@ -308,7 +295,7 @@ fn a_cluster_that_starts_empty_leaves_the_archive_of_its_predecessor_alone() {
     );
 
     cluster.kill_all();
-    cluster.nodes.iter().for_each(|node| fs::remove_dir_all(node.data()).unwrap());
+    cluster.nodes.iter().for_each(wipe);
     cluster.start_all();
     until("an attempt", || is_saved(&cluster, written));
     assert_eq!(newest(), archive);

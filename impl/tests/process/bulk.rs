@@ -7,8 +7,9 @@
 
 use crate::{
     cluster::{Cluster, from_env, until, until_within},
+    steps::bring_up,
     usage::{Usage, disk_usage},
-    writers::{Load, kv},
+    writers::{Background, kv},
 };
 use roadstead::{
     client::{Client, Consistency},
@@ -73,7 +74,7 @@ async fn ranges(
 fn many_keys_load_range_and_survive_a_restart() {
     let keys = from_env("ROADSTEAD_KEYS").unwrap_or(KEYS);
     let mut cluster = Cluster::start(&[1], "");
-    let background = Load::new(&cluster, &[1], 0, PATIENCE);
+    let background = Background::start();
     let client = cluster.client(PATIENCE);
     let begun = Instant::now();
     background.block_on(load_all(client.clone(), keys));
@@ -104,8 +105,7 @@ fn many_keys_load_range_and_survive_a_restart() {
         );
         cluster.node(id).kill();
         let begun = Instant::now();
-        cluster.node(id).start();
-        cluster.node(id).wait_until_up();
+        bring_up(cluster.node(id));
         eprintln!("node {id} was killed: its port answers after {:.2?}", begun.elapsed());
     }
     let count = RangeRequest { count_only: true, ..from(0, 0) };
@@ -131,7 +131,7 @@ fn many_keys_give_memory_and_disk_space_back() {
     let sizes = || format!("memory {} MiB, folder {} MiB", memory(), disk());
     let (memory_max, disk_max) = (96, 16);
 
-    let background = Load::new(&cluster, &[1], 0, PATIENCE);
+    let background = Background::start();
     let client = cluster.client(PATIENCE);
     background.block_on(async {
         load_all(client.clone(), keys).await;

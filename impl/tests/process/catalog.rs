@@ -3,6 +3,7 @@
 use crate::{
     admin,
     cluster::{Cluster, roadstead, until},
+    steps::{bring_up, grow, run_at, scratch, wipe},
 };
 use roadstead_harness::catalog::CATALOG;
 use serde_json::{Value, json};
@@ -36,13 +37,6 @@ fn assert_kept(cluster: &Cluster, groups: &[i32]) {
     }
 }
 
-fn grow(cluster: &mut Cluster) {
-    let node = cluster.add_node("");
-    cluster.node(node).start();
-    cluster.does(&format!("node address {node} {}", cluster.endpoint(node)));
-    cluster.wait_until_connected();
-}
-
 #[track_caller]
 fn wait_until_paused(cluster: &Cluster) {
     until("the pause", || {
@@ -61,7 +55,7 @@ fn commands_take_ranges_and_name_what_blocks_them() {
     cluster.does("cluster resume");
     cluster.does("group set 2..9 --replicas 3");
     assert_eq!(cluster.does("group members 2..9").matches(": 1, 2, 3").count(), 3);
-    let file = cluster.nodes[0].folder.join("backup").display().to_string();
+    let file = scratch(&cluster, "backup");
     cluster.does(&format!("backup save {file} --group 2..3"));
     cluster.refuses("group remove 3..9", "this deletes 2 groups");
     assert!(cluster.does("group remove 3..9 --yes").contains("2 removed"));
@@ -79,8 +73,7 @@ fn a_catalog_without_a_quorum_stops_only_changes_and_can_be_recovered() {
     let mut cluster = with_key();
     add_with_key(&cluster, 2, "1");
     cluster.kill_all();
-    cluster.node(1).start();
-    cluster.node(1).wait_until_up();
+    bring_up(cluster.node(1));
     cluster.refuses("group remove 2 --yes", "the catalog has no quorum");
     cluster.does("kv put other value --group 2");
     cluster.does(&format!("group recover {CATALOG} --lost 2,3 --yes"));
@@ -100,8 +93,7 @@ fn the_advice_of_node_remove_recovers_all_groups_from_the_loss_of_two_nodes() {
         });
     }
     cluster.kill_all();
-    cluster.node(1).start();
-    cluster.node(1).wait_until_up();
+    bring_up(cluster.node(1));
     assert_kept(&cluster, &[2]);
     // Group 2 lies within the range, and has kept its quorum.
     let recover = "group recover 1..3 --lost 2,3";
@@ -113,7 +105,7 @@ fn the_advice_of_node_remove_recovers_all_groups_from_the_loss_of_two_nodes() {
     cluster.refuses("node remove 3", "`roadstead cluster adopt --rebuild`");
     cluster.does("cluster adopt --rebuild --yes");
     wait_until_paused(&cluster);
-    let paused = roadstead(&["node", "remove", "3", "--endpoints", cluster.endpoint(1)]);
+    let paused = run_at(&cluster, 1, "node remove 3");
     let said = String::from_utf8_lossy(&paused.stderr);
     assert!(!paused.status.success() && said.contains("`roadstead cluster resume`"), "{said}");
     cluster.does("cluster resume");
@@ -125,10 +117,12 @@ fn the_advice_of_node_remove_recovers_all_groups_from_the_loss_of_two_nodes() {
 #[ignore = "step slow-tests"]
 fn removing_a_running_node_advises_stopping_it() {
     let mut cluster = with_key();
-    (0..3).for_each(|_| grow(&mut cluster));
+    for _ in 0..3 {
+        grow(&mut cluster, "");
+        cluster.wait_until_connected();
+    }
     let advises_stopping = |cluster: &Cluster, line: &str| {
-        let options = ["--timeout", "30", "--endpoints", cluster.endpoint(5)];
-        let output = roadstead(&Vec::from_iter(line.split(' ').chain(options)));
+        let output = run_at(cluster, 5, &format!("{line} --timeout 30"));
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8_lossy(&output.stderr).contains("is still running; stop it")
     };
@@ -156,12 +150,12 @@ fn a_lost_catalog_is_rebuilt_from_the_copies() {
 #[ignore = "step slow-tests"]
 fn a_restore_into_an_empty_cluster_brings_the_catalog_back() {
     let mut cluster = with_key();
-    let file = cluster.nodes[0].folder.join("backup").display().to_string();
+    let file = scratch(&cluster, "backup");
     cluster.does("group add 2 --replicas 3 --public");
     cluster.does("operator add olga --certificate");
     cluster.does(&format!("backup save {file}"));
     cluster.kill_all();
-    cluster.nodes.iter().for_each(|it| std::fs::remove_dir_all(it.data()).unwrap());
+    cluster.nodes.iter().for_each(wipe);
     cluster.start_all();
     cluster.wait_until_connected();
     cluster.does(&format!("backup restore {file}"));
@@ -173,7 +167,7 @@ fn a_restore_into_an_empty_cluster_brings_the_catalog_back() {
 #[test]
 fn a_catalog_from_an_old_backup_reports_newer_groups() {
     let cluster = with_key();
-    let file = cluster.nodes[0].folder.join("backup").display().to_string();
+    let file = scratch(&cluster, "backup");
     assert!(cluster.does(&format!("group show {CATALOG}")).contains("roadstead.catalog"));
     cluster.does(&format!("backup save {file} --group {CATALOG}"));
     add_with_key(&cluster, 2, "1,2");
@@ -194,7 +188,8 @@ fn a_catalog_from_an_old_backup_reports_newer_groups() {
 #[test]
 fn a_killed_command_cancels_nothing_and_a_removed_node_stays_out() {
     let mut cluster = with_key();
-    grow(&mut cluster);
+    grow(&mut cluster, "");
+    cluster.wait_until_connected();
     // The pause ensures that nothing has moved when the command dies.
     cluster.does("cluster pause");
     cluster.node(3).kill();
@@ -208,8 +203,7 @@ fn a_killed_command_cancels_nothing_and_a_removed_node_stays_out() {
     until("the removal", || (state(&cluster) == "removed").then_some(()));
     assert!(cluster.does("node remove 3").contains("node 3 is no longer a peer"));
 
-    cluster.node(3).start();
-    cluster.node(3).wait_until_up();
+    bring_up(cluster.node(3));
     cluster
         .refuses("group add 2 --members 3 --consensus-protocol raft", "the cluster has no node 3;");
     assert_eq!(state(&cluster), "removed");
@@ -265,8 +259,7 @@ fn the_advice_after_a_replacement_by_a_missing_node_works() {
     cluster.does("node remove 66");
     let replace = format!("node replace 3 {new} --addr {address}");
     cluster.refuses(&replace, "start it and run this command again");
-    cluster.node(new).start();
-    cluster.node(new).wait_until_up();
+    bring_up(cluster.node(new));
     cluster.does(&replace);
     assert!(cluster.does("group members 1").starts_with("group 1: 1, 2, 4"));
 }

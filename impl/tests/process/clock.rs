@@ -71,9 +71,7 @@ fn set_back_and_forth(mut cluster: Cluster, long: Duration) {
     }
     cluster.start_all();
     // Group 2 rests: nothing but heartbeats, which are due by some clock, keeps its leader.
-    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5)).started(50);
     let state = |cluster: &Cluster| {
         let of = |group: i32| {
             cluster
@@ -96,9 +94,7 @@ fn set_back_and_forth(mut cluster: Cluster, long: Duration) {
         }
     }
     timing_target!(state(&cluster) == before, "no election");
-    load.stop();
-    cluster.wait_until_level();
-    let figures = load.check_all();
+    let figures = load.finish(&cluster);
     assert_eq!((figures.unknown, figures.rejected), (0, 0), "no write was lost or refused");
 
     // The clocks were really set: a node that stops says so in the year that it takes it for.

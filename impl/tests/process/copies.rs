@@ -3,7 +3,8 @@
 
 use crate::{
     cluster::{Cluster, Node, roadstead, until},
-    writers::{Load, kv},
+    steps::{bring_up, edit, raft_beside_pbft, run_at, scratch, wait_for_state, wipe},
+    writers::{Background, Load, kv},
 };
 use roadstead::{
     client::Consistency,
@@ -29,16 +30,14 @@ fn copy(from: &Path, to: &Path) {
 
 /// Puts an earlier copy in the place of a stopped node's folder.
 pub(crate) fn restore(node: &Node, copy: &Path) {
-    fs::remove_dir_all(node.data()).unwrap();
+    wipe(node);
     fs::rename(copy, node.data()).unwrap();
 }
 
 #[test]
 fn an_older_copy_catches_up_and_counts_again() {
     let mut cluster = Cluster::start(&[1, 2], "");
-    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(10));
-    load.start();
-    load.acknowledged(20);
+    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(10)).started(20);
     let follower = cluster.follower(1);
     let node = cluster.node(follower);
     node.terminate();
@@ -52,8 +51,7 @@ fn an_older_copy_catches_up_and_counts_again() {
     let node = cluster.node(follower);
     node.kill();
     restore(node, &backup);
-    node.start();
-    node.wait_until_up();
+    bring_up(node);
     load.acknowledged(50);
     cluster.wait_until_level();
     let node = cluster.node(follower);
@@ -67,18 +65,17 @@ fn an_older_copy_catches_up_and_counts_again() {
     load.acknowledged(50);
     cluster.node(other).start();
     load.acknowledged(20);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 #[test]
 fn an_older_copy_does_not_decide_without_those_who_know_more() {
     let mut cluster = Cluster::start(&[1], "");
     let group = kv(&cluster.client(Duration::from_secs(20)), 1);
-    let load = Load::new(&cluster, &[1], 0, Duration::from_secs(5));
-    let put =
-        |key: &str| load.block_on(group.put(PutRequest::new(key.to_owned(), "value"))).unwrap();
+    let background = Background::start();
+    let put = |key: &str| {
+        background.block_on(group.put(PutRequest::new(key.to_owned(), "value"))).unwrap()
+    };
     put("early");
     cluster.wait_until_level();
     let backup = cluster.node(3).folder.join("backup");
@@ -116,7 +113,7 @@ fn an_older_copy_does_not_decide_without_those_who_know_more() {
 
     cluster.node(2).start();
     cluster.wait_for_leaders();
-    let found = load
+    let found = background
         .block_on(group.range(RangeRequest::key("precious"), Consistency::Linearizable))
         .unwrap();
     assert_eq!(found.kvs.len(), 1, "what was acknowledged is there");
@@ -138,11 +135,11 @@ fn a_founder_that_never_met_a_member_refuses_its_empty_disk() {
         cluster.node(other).terminate();
     }
     cluster.node(1).kill();
-    fs::remove_dir_all(cluster.node(2).data()).unwrap();
+    wipe(cluster.node(2));
     cluster.node(2).start();
     cluster.node(3).start();
     until("the refusal", || (cluster.nodes[2].peer(2)?["state"] == "refused").then_some(()));
-    until("the fence", || (cluster.nodes[1].group(1)?["state"] == "recovering").then_some(()));
+    wait_for_state(&cluster, 2, 1, "recovering");
 }
 
 /// If the handshake misses such a copy, its leader can still tell.
@@ -192,12 +189,7 @@ pub(crate) fn undetectable_copy(node: &mut Node) -> std::path::PathBuf {
 /// Node 4 shares only a pbft group with the copy, and is the only one that can tell it.
 #[test]
 fn one_word_fences_raft_groups_beside_a_pbft_group_and_over_a_restart() {
-    let mut cluster = Cluster::pbft(&[2], "");
-    for node in &cluster.nodes[..3] {
-        let raft = "[[group]]\nid = 1\nmembers = [1, 2, 3]\nconsensus_protocol = \"raft\"\n";
-        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + raft).unwrap();
-    }
-    cluster.start_all();
+    let mut cluster = raft_beside_pbft(3, 4);
     cluster.does("kv put early data --group 1");
     cluster.node(2).kill();
     cluster.node(3).terminate();
@@ -230,15 +222,12 @@ fn one_word_fences_raft_groups_beside_a_pbft_group_and_over_a_restart() {
 #[test]
 fn a_lost_disk_is_replaced_by_an_empty_one() {
     let mut cluster = Cluster::start(&[1, 2], "");
-    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(10));
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(10)).started(50);
     let lost = cluster.leader(1);
     let node = cluster.node(lost);
     node.kill();
-    fs::remove_dir_all(node.data()).unwrap();
-    node.start();
-    node.wait_until_up();
+    wipe(node);
+    bring_up(node);
     let witness = [1, 2, 3].into_iter().find(|id| *id != lost).unwrap();
     let refusal = until("the refusal", || {
         let peer = cluster.nodes[witness as usize - 1].peer(lost)?;
@@ -250,7 +239,7 @@ fn a_lost_disk_is_replaced_by_an_empty_one() {
     node.kill();
     let (code, said) = node.refused_with(&["--replaces", &id]);
     assert!(code == Some(1) && said.contains("move the directory away first"), "{said}");
-    fs::remove_dir_all(node.data()).unwrap();
+    wipe(node);
     node.start_with(&["--replaces", &id]);
     node.wait_until_up();
     load.acknowledged(50);
@@ -259,17 +248,13 @@ fn a_lost_disk_is_replaced_by_an_empty_one() {
     cluster.node(other).kill();
     load.acknowledged(50);
     cluster.node(other).start();
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 #[test]
 fn a_damaged_group_comes_back_from_its_other_members() {
     let mut cluster = Cluster::start(&[1, 2], "");
-    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(10));
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(10)).started(50);
     let follower = cluster.follower(1);
     let node = cluster.node(follower);
     node.kill();
@@ -283,13 +268,10 @@ fn a_damaged_group_comes_back_from_its_other_members() {
     assert!(repair(&[]).starts_with("would discard this node's replica of group 1"));
     assert!(repair(&["--yes"]).contains("start the node"));
     assert!(repair(&[]).contains("entries through 0"));
-    node.start();
-    node.wait_until_up();
+    bring_up(node);
     cluster.wait_until_level();
     load.acknowledged(20);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 /// A stopped node's disk is lost; it starts with an empty one in its place, as the operator is told
@@ -297,17 +279,9 @@ fn a_damaged_group_comes_back_from_its_other_members() {
 pub(crate) fn replace_disk(node: &mut Node) {
     let identity = fs::read_to_string(node.data().join("identity")).unwrap();
     let store = identity.lines().find_map(|line| line.strip_prefix("store = ")).unwrap();
-    fs::remove_dir_all(node.data()).unwrap();
+    wipe(node);
     node.start_with(&["--replaces", store.trim_matches('"')]);
     node.wait_until_up();
-}
-
-/// A command that must succeed.
-fn done(cluster: &Cluster, args: &[&str]) {
-    let endpoints = cluster.endpoints().join(",");
-    let output = roadstead(&[args, &["--endpoints", &endpoints]].concat());
-    let said = [output.stdout, output.stderr].concat();
-    assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&said));
 }
 
 /// Goal: a cluster in which two disks were replaced at some time takes new groups. Method: each
@@ -322,10 +296,10 @@ fn a_new_group_needs_nobody_to_remember_it() {
         cluster.wait_for_leaders();
         cluster.wait_until_level();
     }
-    done(&cluster, &["group", "add", "9", "--members", "1,2,3", "--consensus-protocol", "raft"]);
+    cluster.does("group add 9 --members 1,2,3 --consensus-protocol raft");
     cluster.groups.push(9);
     cluster.wait_for_leaders();
-    done(&cluster, &["kv", "put", "hello", "nine", "--group", "9"]);
+    cluster.does("kv put hello nine --group 9");
 }
 
 /// Replaces disks one after the other, then adds group 9 to the files with a rolling restart.
@@ -343,19 +317,17 @@ fn add_to_the_files_after_losses(mut cluster: Cluster, lost: &[u32], protocol: &
     for id in 1..=members.len() as u32 {
         if protocol == "raft" && id == 3 {
             // The others invite it, and it knows that it has not lost this group.
-            done(&cluster, &["kv", "put", "early", "nine", "--group", "9"]);
+            cluster.does("kv put early nine --group 9");
             assert_eq!(cluster.node(id).group(9), None);
         }
         let node = cluster.node(id);
         node.terminate();
-        let text = fs::read_to_string(node.config()).unwrap();
-        fs::write(node.config(), format!("{text}[[group]]\n{group}")).unwrap();
-        node.start();
-        node.wait_until_up();
+        edit(node, |text| format!("{text}[[group]]\n{group}"));
+        bring_up(node);
         assert_eq!(node.group(9).unwrap()["state"], "running");
     }
     cluster.leader(9);
-    done(&cluster, &["kv", "put", "hello", "nine", "--group", "9"]);
+    cluster.does("kv put hello nine --group 9");
 }
 
 #[test]
@@ -375,7 +347,7 @@ fn a_pbft_group_in_the_files_needs_no_new_key_for_a_disk_replaced_earlier() {
 #[ignore = "step slow-tests"]
 fn two_members_that_forgot_wait_for_the_operator() {
     let mut cluster = Cluster::start(&[9], "");
-    done(&cluster, &["kv", "put", "hello", "nine", "--group", "9"]);
+    cluster.does("kv put hello nine --group 9");
     cluster.wait_until_level();
     cluster.give_up_tenant();
     cluster.node(1).kill();
@@ -391,17 +363,14 @@ fn two_members_that_forgot_wait_for_the_operator() {
             .then_some(())
         });
     }
-    let file = cluster.nodes[0].folder.join("nine.backup");
-    let file = file.to_str().unwrap();
-    let save = ["kv", "save", file, "--group", "9", "--consistency", "stale", "--endpoints"];
-    assert!(roadstead(&[&save[..], &[cluster.endpoint(3)]].concat()).status.success());
+    let file = scratch(&cluster, "nine.backup");
+    let save = format!("kv save {file} --group 9 --consistency stale");
+    assert!(run_at(&cluster, 3, &save).status.success());
     cluster.does("cluster adopt --rebuild --yes");
     cluster.does("cluster resume");
-    done(&cluster, &["group", "remove", "9", "--yes"]);
+    cluster.does("group remove 9 --yes");
     cluster.does("group add 9 --members 1,2,3 --consensus-protocol raft --generation 2");
     cluster.leader(9);
-    done(&cluster, &["kv", "restore", file, "--group", "9"]);
-    let kv = kv(&cluster.client(Duration::from_secs(20)), 9);
-    let load = Load::new(&cluster, &[9], 0, Duration::from_secs(5));
-    assert_eq!(load.block_on(kv.get("hello")).unwrap().as_deref(), Some(&b"nine"[..]));
+    cluster.does(&format!("kv restore {file} --group 9"));
+    assert_eq!(cluster.does("kv get hello --group 9 --value-only"), "nine\n");
 }

@@ -10,8 +10,9 @@
 use crate::{
     admin,
     cluster::{Cluster, from_env, until},
+    steps::bring_up,
     usage::Usage,
-    writers::{Load, kv},
+    writers::{Background, Load, kv},
 };
 use roadstead::{
     client::{Client, Consistency},
@@ -34,14 +35,6 @@ const IDLE: Duration = Duration::from_secs(15);
 /// Above what a node with one group needs. Generous: a debug build's allocations and the key-value
 /// service's own memory count, too.
 const BYTES_PER_GROUP_MAX: u64 = 200 << 10;
-
-/// Groups at the default timers: a crowd on two cores is not made for elections after 300 ms.
-fn calm(cluster: &Cluster) {
-    for node in &cluster.nodes {
-        let config = std::fs::read_to_string(node.config()).unwrap();
-        std::fs::write(node.config(), config.replace("profile = \"fast\"\n", "")).unwrap();
-    }
-}
 
 /// All groups of a node.
 fn groups_of(cluster: &Cluster, id: u32) -> Option<Vec<Value>> {
@@ -92,8 +85,8 @@ async fn write_to_all(client: Client, groups: Vec<i32>, keys: RangeInclusive<usi
 #[ignore = "long tier"]
 fn many_groups_elect_serve_and_survive_a_restart_of_each_node() {
     let groups: Vec<i32> = (1..=from_env("ROADSTEAD_GROUPS").unwrap_or(GROUPS) as i32).collect();
-    let mut cluster = Cluster::new(&groups, "");
-    calm(&cluster);
+    // A crowd on two cores is not made for elections after 300 ms.
+    let mut cluster = Cluster::new(&groups, "").steady();
     let begun = Instant::now();
     (1..=3).for_each(|id| cluster.node(id).start());
     wait_for_all_leaders(&cluster);
@@ -104,9 +97,9 @@ fn many_groups_elect_serve_and_survive_a_restart_of_each_node() {
     );
     report_idle(&mut cluster);
 
-    let load = Load::new(&cluster, &groups[..1], 0, Duration::from_secs(30));
+    let background = Background::start();
     let begun = Instant::now();
-    load.block_on(write_to_all(
+    background.block_on(write_to_all(
         cluster.client(Duration::from_secs(30)),
         groups.clone(),
         1..=WRITES_PER_GROUP,
@@ -117,8 +110,7 @@ fn many_groups_elect_serve_and_survive_a_restart_of_each_node() {
     for (node, key) in (1..=3).zip(WRITES_PER_GROUP + 1..) {
         cluster.node(node).kill();
         let begun = Instant::now();
-        cluster.node(node).start();
-        cluster.node(node).wait_until_up();
+        bring_up(cluster.node(node));
         let up = begun.elapsed();
         wait_for_all_leaders(&cluster);
         eprintln!(
@@ -126,7 +118,7 @@ fn many_groups_elect_serve_and_survive_a_restart_of_each_node() {
              {:.1?}",
             begun.elapsed()
         );
-        load.block_on(write_to_all(
+        background.block_on(write_to_all(
             cluster.client(Duration::from_secs(30)),
             groups.clone(),
             key..=key,
@@ -134,7 +126,7 @@ fn many_groups_elect_serve_and_survive_a_restart_of_each_node() {
     }
     let client = cluster.client(Duration::from_secs(30));
     for group in &groups {
-        let all = load
+        let all = background
             .block_on(
                 kv(&client, *group).range(RangeRequest::prefix("key"), Consistency::Linearizable),
             )
@@ -218,16 +210,13 @@ fn churn(endpoint: &str, slots: i32, begun: Instant) -> Result<(), String> {
 #[test]
 #[ignore = "long tier"]
 fn groups_come_and_go_fast_and_disturb_nobody() {
-    let mut cluster = Cluster::new(&[1], &format!("[admin]\ntoken = \"{TOKEN}\"\n"));
-    calm(&cluster);
+    let mut cluster = Cluster::new(&[1], &format!("[admin]\ntoken = \"{TOKEN}\"\n")).steady();
     (1..=3).for_each(|id| cluster.node(id).start());
     cluster.wait_for_leaders();
     let slots =
         from_env("ROADSTEAD_CHURN_SECONDS").unwrap_or(CHURN_SECONDS) as i32 * PER_SECOND as i32;
     let epoch = cluster.nodes[0].group(1).unwrap()["epoch"].clone();
-    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(20));
-    load.start();
-    load.acknowledged(20);
+    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(20)).started(20);
 
     let begun = Instant::now();
     let client = cluster.client(Duration::from_secs(20));

@@ -3,6 +3,7 @@
 
 use crate::{
     cluster::{Cluster, Node, roadstead},
+    steps::{bring_up, printed},
     writers::Load,
 };
 use roadstead_store::{
@@ -38,16 +39,10 @@ fn on_data(command: &str, node: &Node, more: &[&str]) -> Output {
     roadstead(&[&[command, data.to_str().unwrap()], more].concat())
 }
 
-fn said(output: &Output) -> String {
-    [&output.stdout[..], &output.stderr[..]].map(String::from_utf8_lossy).concat()
-}
-
 #[test]
 fn a_flipped_bit_in_an_early_record_keeps_the_node_out_and_the_others_go_on() {
     let mut cluster = Cluster::start(&[1], "");
-    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5)).started(50);
     let victim = cluster.follower(1);
     let node = cluster.node(victim);
     node.kill();
@@ -72,7 +67,7 @@ fn a_flipped_bit_in_an_early_record_keeps_the_node_out_and_the_others_go_on() {
     let check = on_data("check", node, &[]);
     assert_eq!(check.status.code(), Some(1));
     let told: usize = {
-        let text = said(&check);
+        let text = printed(&check);
         text.split_once("is damaged at byte ")
             .unwrap()
             .1
@@ -86,25 +81,20 @@ fn a_flipped_bit_in_an_early_record_keeps_the_node_out_and_the_others_go_on() {
     assert_eq!(told as u64, record.start, "byte {place} is damaged");
     let repair = on_data("repair", node, &["--yes"]);
     assert_eq!(repair.status.code(), Some(1));
-    assert!(said(&repair).contains("nothing was changed"), "{}", said(&repair));
+    assert!(printed(&repair).contains("nothing was changed"), "{}", printed(&repair));
     load.acknowledged(20);
 
     let node = cluster.node(victim);
     fs::write(&file, &good).unwrap();
-    node.start();
-    node.wait_until_up();
+    bring_up(node);
     load.acknowledged(20);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 #[test]
 fn a_torn_tail_is_reported_checked_and_cut() {
     let mut cluster = Cluster::start(&[1], "");
-    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5)).started(50);
     let victim = cluster.leader(1);
     let node = cluster.node(victim);
     node.kill();
@@ -115,29 +105,30 @@ fn a_torn_tail_is_reported_checked_and_cut() {
     fs::write(&file, &bytes).unwrap();
 
     let check = on_data("check", node, &[]);
-    assert!(check.status.success(), "{}", said(&check));
-    assert!(said(&check).contains(&format!("torn write at byte {end}")), "{}", said(&check));
+    assert!(check.status.success(), "{}", printed(&check));
+    assert!(printed(&check).contains(&format!("torn write at byte {end}")), "{}", printed(&check));
     let dry = on_data("repair", node, &[]);
     assert!(
         dry.status.success()
-            && said(&dry).contains(&format!("would truncate {} bytes", bytes.len() - end)),
+            && printed(&dry).contains(&format!("would truncate {} bytes", bytes.len() - end)),
         "{}",
-        said(&dry)
+        printed(&dry)
     );
     assert_eq!(fs::read(&file).unwrap(), bytes, "a dry run changes nothing");
     let cut = on_data("repair", node, &["--yes"]);
-    assert!(cut.status.success() && said(&cut).contains("the node can start"), "{}", said(&cut));
+    assert!(
+        cut.status.success() && printed(&cut).contains("the node can start"),
+        "{}",
+        printed(&cut)
+    );
     let check = on_data("check", node, &[]);
-    assert!(check.status.success(), "{}", said(&check));
+    assert!(check.status.success(), "{}", printed(&check));
 
     load.acknowledged(20);
     let node = cluster.node(victim);
-    node.start();
-    node.wait_until_up();
+    bring_up(node);
     load.acknowledged(20);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 /// What a power cut usually leaves: the last batch breaks off. It was never acknowledged, and the
@@ -145,22 +136,17 @@ fn a_torn_tail_is_reported_checked_and_cut() {
 #[test]
 fn a_tail_that_breaks_off_needs_nobody() {
     let mut cluster = Cluster::start(&[1], "");
-    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5)).started(50);
     let victim = cluster.follower(1);
     let node = cluster.node(victim);
     node.kill();
     let end = append_record(node);
     let (file, bytes, _) = segment(node);
     fs::write(&file, &bytes[..end + 1000]).unwrap();
-    node.start();
-    node.wait_until_up();
+    bring_up(node);
     assert!(node.log().contains("discarding a torn write"), "{}", node.log());
     load.acknowledged(20);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 #[test]
@@ -185,6 +171,6 @@ fn check_finds_a_state_that_is_older_than_the_log_and_damaged_small_files() {
     let check = on_data("check", node, &[]);
     assert_eq!(check.status.code(), Some(1));
     for part in files.into_iter().chain(["group 1: data is missing"]) {
-        assert!(said(&check).contains(part), "{}", said(&check));
+        assert!(printed(&check).contains(part), "{}", printed(&check));
     }
 }

@@ -49,9 +49,7 @@ fn a_peer_is_connected_only_when_its_start_is_on_the_disk() {
 #[test]
 fn a_leader_whose_disk_stalls_steps_down_and_catches_up_when_it_is_back() {
     let cluster = Embedded::start(timers());
-    let mut load = cluster.load(4);
-    load.start();
-    load.acknowledged(50);
+    let mut load = cluster.load(4).started(50);
     let old = cluster.leader();
     let others = others(old);
     cluster.fault(old, "stall commit");
@@ -87,9 +85,7 @@ fn a_leader_whose_disk_stalls_steps_down_and_catches_up_when_it_is_back() {
 #[test]
 fn writes_go_on_while_a_followers_disk_stalls() {
     let cluster = Embedded::start(timers());
-    let mut load = cluster.load(4);
-    load.start();
-    load.acknowledged(50);
+    let mut load = cluster.load(4).started(50);
     let leader = cluster.leader();
     let (epoch, still) = (cluster.group(leader).unwrap().epoch, others(leader)[0]);
     cluster.fault(still, "stall commit");
@@ -108,9 +104,7 @@ fn writes_go_on_while_a_followers_disk_stalls() {
 #[test]
 fn a_disk_that_fails_ends_its_node_and_no_other() {
     let mut cluster = Embedded::start(timers());
-    let mut load = cluster.load(4);
-    load.start();
-    load.acknowledged(50);
+    let mut load = cluster.load(4).started(50);
     let old = cluster.leader();
     cluster.fault(old, "fail commit");
     let fatal = cluster.ended(old).unwrap_err().to_string();

@@ -5,10 +5,11 @@ use crate::{
     admin,
     cluster::{Cluster, DEADLINE, roadstead, until},
     small_disk::SmallDisks,
+    steps::{client_of, printed},
     writers::{Load, kv},
 };
 use roadstead::{
-    client::{Client, ClientOptions, Consistency, KvFailure, Rejected},
+    client::{Consistency, KvFailure, Rejected},
     service::kv::{PutRequest, RangeRequest},
 };
 use roadstead_tools::{Tool, require};
@@ -73,10 +74,7 @@ fn fill(cluster: &Cluster, load: &Load) -> usize {
 /// Every node answers, itself and through its leader.
 fn reads_go_on(cluster: &Cluster, load: &Load) {
     for endpoint in cluster.endpoints() {
-        let client = kv(
-            &Client::new(ClientOptions { timeout: PATIENCE, ..ClientOptions::of([endpoint]) }),
-            1,
-        );
+        let client = kv(&client_of(&[&endpoint], PATIENCE), 1);
         for consistency in [Consistency::Linearizable, Consistency::Stale] {
             let found =
                 load.block_on(client.range(RangeRequest::key("fill/000000"), consistency)).unwrap();
@@ -96,7 +94,7 @@ fn etcdctl_tells_of_it(endpoint: &str) {
         let output = output.unwrap_or_else(|error| {
             panic!("etcdctl: {error}; install it: apt-get install etcd-client")
         });
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        printed(&output)
     };
     let refused = etcdctl("put key value");
     assert!(
@@ -118,9 +116,7 @@ fn full_disks_refuse_writes_and_serve_reads_until_there_is_room() {
     let disks = SmallDisks::mount(&mut cluster, DISK_MIB);
     cluster.start_all();
     let data = [1, 2, 3].map(|id: usize| cluster.nodes[id - 1].data());
-    let mut load = Load::new(&cluster, &[1], 4, PATIENCE);
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[1], 4, PATIENCE).started(50);
     data.iter().for_each(|data| disks.leave(data, LITTLE_KIB));
 
     let taken = fill(&cluster, &load);
@@ -179,9 +175,7 @@ fn a_full_leader_transfers_leadership_and_a_full_quorum_refuses() {
     let mut cluster = Cluster::new(&[1], "");
     let disks = SmallDisks::mount(&mut cluster, DISK_MIB);
     cluster.start_all();
-    let mut load = Load::new(&cluster, &[1], 4, PATIENCE);
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[1], 4, PATIENCE).started(50);
     let first = cluster.leader(1);
     disks.leave(&cluster.nodes[first as usize - 1].data(), FULL_KIB);
     wait_for_alarms(&cluster, &[first], true);
@@ -217,8 +211,7 @@ fn a_full_leader_transfers_leadership_and_a_full_quorum_refuses() {
     );
     // The full ones, which stay behind, send those who ask them to the leader.
     for endpoint in cluster.endpoints() {
-        let client =
-            Client::new(ClientOptions { timeout: PATIENCE, ..ClientOptions::of([endpoint]) });
+        let client = client_of(&[&endpoint], PATIENCE);
         load.block_on(kv(&client, 1).range(RangeRequest::key("w000"), Consistency::Linearizable))
             .unwrap();
     }
@@ -227,9 +220,7 @@ fn a_full_leader_transfers_leadership_and_a_full_quorum_refuses() {
     load.acknowledged(100);
     disks.make_room(&cluster.nodes[first as usize - 1].data());
     load.acknowledged(100);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 #[test]
@@ -238,9 +229,7 @@ fn a_disk_without_one_free_byte_ends_the_process_and_loses_nothing() {
     let mut cluster = Cluster::new(&[1], "");
     let disks = SmallDisks::mount(&mut cluster, DISK_MIB);
     cluster.start_all();
-    let mut load = Load::new(&cluster, &[1], 4, PATIENCE);
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[1], 4, PATIENCE).started(50);
     let follower = cluster.follower(1);
     let data = cluster.nodes[follower as usize - 1].data();
     // Each write needs a new page, and all of them do not fill the disks of the others.
@@ -293,9 +282,7 @@ fn a_disk_without_one_free_byte_ends_the_process_and_loses_nothing() {
     disks.make_room(&data);
     cluster.node(follower).start();
     load.acknowledged(100);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 #[test]

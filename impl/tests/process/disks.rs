@@ -3,6 +3,7 @@
 
 use crate::{
     cluster::{Cluster, roadstead, until},
+    steps::{bring_up, wipe},
     writers::Load,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -11,17 +12,14 @@ use std::{fs, time::Duration};
 #[test]
 fn a_node_with_an_empty_disk_under_its_old_id_is_refused_until_the_old_disk_is_back() {
     let mut cluster = Cluster::start(&[1, 2], "");
-    let mut load = Load::new(&cluster, &[1, 2], 2, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(20);
+    let mut load = Load::new(&cluster, &[1, 2], 2, Duration::from_secs(5)).started(20);
     let forgetful = cluster.leader(1);
     let witnesses: Vec<u32> = [1, 2, 3].into_iter().filter(|id| *id != forgetful).collect();
 
     cluster.node(forgetful).kill();
     let data = cluster.node(forgetful).data();
     fs::rename(&data, data.with_file_name("old")).unwrap();
-    cluster.node(forgetful).start();
-    cluster.node(forgetful).wait_until_up();
+    bring_up(cluster.node(forgetful));
     // One of the others has to remember it over a restart.
     cluster.node(witnesses[0]).kill();
     cluster.node(witnesses[0]).start();
@@ -65,9 +63,7 @@ fn a_node_with_an_empty_disk_under_its_old_id_is_refused_until_the_old_disk_is_b
     fs::rename(data.with_file_name("old"), &data).unwrap();
     cluster.node(forgetful).start();
     load.acknowledged(20);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 /// Whatever a kill leaves of a data folder that is being made or opened, the next start goes on
@@ -84,10 +80,9 @@ fn kill_9_at_any_moment_of_a_start_leaves_a_folder_that_opens() {
             std::thread::sleep(Duration::from_micros(rng.random_range(0..250_000)));
             node.kill();
         }
-        node.start();
-        node.wait_until_up();
+        bring_up(node);
         assert!(node.group(1).is_some_and(|group| group["state"] == "running"), "folder {fresh}");
         node.kill();
-        fs::remove_dir_all(node.data()).unwrap();
+        wipe(node);
     }
 }

@@ -3,6 +3,7 @@
 use crate::{
     admin,
     cluster::{Cluster, roadstead, until},
+    steps::{bring_up, edit, grow, printed, run_at},
     writers::Load,
 };
 use roadstead::keys::SecretKey;
@@ -13,18 +14,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 fn under_load(extra: &str) -> (Cluster, Load) {
     let cluster = Cluster::pbft(&[1], extra).start_steady();
     cluster.wait_until_connected();
-    let mut load = Load::new(&cluster, &[1], 2, PATIENCE);
-    load.start();
-    load.acknowledged(20);
+    let load = Load::new(&cluster, &[1], 2, PATIENCE).started(20);
     (cluster, load)
-}
-
-fn grow(cluster: &mut Cluster) -> u32 {
-    let id = cluster.add_node("");
-    cluster.node(id).start();
-    cluster.node(id).wait_until_up();
-    cluster.does(&format!("node address {id} {}", cluster.endpoint(id)));
-    id
 }
 
 fn new_key(cluster: &mut Cluster) {
@@ -85,12 +76,9 @@ fn a_lost_disk_an_old_one_and_a_new_key_come_back_by_one_command() {
 #[ignore = "step slow-tests"]
 fn owners_approve_one_by_one_and_see_who_is_missing() {
     let (mut cluster, mut load) = under_load("");
-    grow(&mut cluster);
-    let on = |node, line: &str| {
-        let line = format!("group members 1 {line} --endpoints {}", cluster.endpoint(node));
-        let output = roadstead(&Vec::from_iter(line.split(' ')));
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
-    };
+    grow(&mut cluster, "");
+    let on =
+        |node, line: &str| printed(&run_at(&cluster, node, &format!("group members 1 {line}")));
     assert!(on(2, "approve").contains("no matching membership change"));
     let key = on(5, "--own").split('`').nth(1).unwrap().to_owned();
     let said = on(1, &format!("replace 4 5 --own {key}"));
@@ -132,14 +120,12 @@ fn placement_moves_members_only_to_nodes_with_keys() {
     cluster.refuses("group members 1 demote 4", "has no learners");
     cluster.refuses("group recover 1 --lost 4", "only raft groups");
     let keyless = cluster.add_node("");
-    let file = cluster.node(keyless).config();
-    fs::write(&file, fs::read_to_string(&file).unwrap().replace("key = \"node.key\"\n", ""))
-        .unwrap();
+    edit(cluster.node(keyless), |text| text.replace("key = \"node.key\"\n", ""));
     cluster.node(keyless).start();
     cluster.does(&format!("node address {keyless} {}", cluster.endpoint(keyless)));
     cluster.wait_until_connected();
     cluster.refuses("node remove 4", "add a node (for pbft, with a `key`)");
-    grow(&mut cluster);
+    grow(&mut cluster, "");
     cluster.wait_until_connected();
     cluster.node(4).kill();
     assert!(cluster.does("node remove 4").contains("group 1: moved from 1, 2, 3, 4 to 1, 2, 3, 6"));
@@ -152,7 +138,7 @@ fn placement_moves_members_only_to_nodes_with_keys() {
 #[test]
 fn a_group_that_some_founder_would_refuse_is_added_on_none() {
     let mut cluster = Cluster::pbft(&[1], "").start_steady();
-    grow(&mut cluster);
+    grow(&mut cluster, "");
     cluster.wait_until_connected();
     let file = cluster.node(1).folder.join("all.backup").display().to_string();
     cluster.does("kv put a b");
@@ -170,8 +156,7 @@ fn a_group_that_some_founder_would_refuse_is_added_on_none() {
 
     cluster.node(4).kill();
     new_key(&mut cluster);
-    cluster.node(4).start();
-    cluster.node(4).wait_until_up();
+    bring_up(cluster.node(4));
     cluster.refuses("group add 3 --members 1,2,3,4", "key of node 4 is missing or different");
 }
 
@@ -179,7 +164,7 @@ fn a_group_that_some_founder_would_refuse_is_added_on_none() {
 #[ignore = "step slow-tests"]
 fn the_copy_of_a_former_member_does_not_keep_a_removed_groups_id() {
     let mut cluster = Cluster::pbft(&[1], "").start_steady();
-    grow(&mut cluster);
+    grow(&mut cluster, "");
     cluster.wait_until_connected();
     for (id, protocol) in [(2, "pbft"), (3, "raft")] {
         let add = format!("group add {id} --members 1,2,3,4 --consensus-protocol {protocol}");
@@ -202,9 +187,8 @@ fn the_copy_of_a_former_member_does_not_keep_a_removed_groups_id() {
             cluster.does(&format!("group remove {id} --only-on {node} --even-healthy --yes"));
         }
         let advice = format!("group remove {id} --only-on 4 --yes");
-        let again = format!("{add} --generation 3 --endpoints {}", cluster.endpoint(1));
-        let refused = roadstead(&Vec::from_iter(again.split(' ')));
-        let said = String::from_utf8([refused.stdout, refused.stderr].concat()).unwrap();
+        let refused = run_at(&cluster, 1, &format!("{add} --generation 3"));
+        let said = printed(&refused);
         assert!(!refused.status.success() && said.contains(&advice), "{said}");
         cluster.does(&advice);
         let add = format!("{add} --generation 3");

@@ -1,7 +1,9 @@
 //! Nodes with hand-written files start with empty directories (I-Y9, I-Y10).
 
-use crate::cluster::{Cluster, roadstead, until};
-use std::fs;
+use crate::{
+    cluster::{Cluster, until},
+    steps::{edit, run_at, wait_for_state, wipe},
+};
 
 /// Waits until the status of group 1 on a node says why it does not serve.
 fn waits(cluster: &Cluster, node: usize, why: &str) {
@@ -11,13 +13,7 @@ fn waits(cluster: &Cluster, node: usize, why: &str) {
 }
 
 fn writes(cluster: &Cluster, node: u32, value: &str) -> bool {
-    let line = ["kv", "put", "key", value, "--timeout", "2", "--endpoints", cluster.endpoint(node)];
-    roadstead(&line).status.success()
-}
-
-fn edit(cluster: &mut Cluster, node: u32, change: impl Fn(String) -> String) {
-    let config = cluster.node(node).config();
-    fs::write(&config, change(fs::read_to_string(&config).unwrap())).unwrap();
+    run_at(cluster, node, &format!("kv put key {value} --timeout 2")).status.success()
 }
 
 #[test]
@@ -26,15 +22,15 @@ fn a_wiped_founder_and_a_late_one_do_not_found_the_group_again() {
     [1, 2].into_iter().for_each(|node| cluster.node(node).start());
     until("a write on the first majority", || writes(&cluster, 1, "kept").then_some(()));
     [1, 2].into_iter().for_each(|node| cluster.node(node).kill());
-    fs::remove_dir_all(cluster.node(1).data()).unwrap();
+    wipe(cluster.node(1));
     [1, 3].into_iter().for_each(|node| cluster.node(node).start());
     waits(&cluster, 1, "start node 2");
     assert!(!writes(&cluster, 3, "second"));
 
     cluster.node(2).start();
-    until("the fence", || (cluster.nodes[0].group(1)?["state"] == "recovering").then_some(()));
-    let read = ["kv", "get", "key", "--value-only", "--endpoints", cluster.endpoint(3)];
-    until("the write", || (roadstead(&read).stdout == b"kept\n").then_some(()));
+    wait_for_state(&cluster, 1, 1, "recovering");
+    let read = "kv get key --value-only";
+    until("the write", || (run_at(&cluster, 3, read).stdout == b"kept\n").then_some(()));
 }
 
 #[test]
@@ -46,7 +42,7 @@ fn a_late_founder_that_is_wiped_makes_no_quorum_with_a_member_that_never_met_it(
     cluster.node(3).start();
     until("a write", || writes(&cluster, 1, "kept").then_some(()));
     [1, 3].into_iter().for_each(|node| cluster.node(node).kill());
-    fs::remove_dir_all(cluster.node(3).data()).unwrap();
+    wipe(cluster.node(3));
     [2, 3].into_iter().for_each(|node| cluster.node(node).start());
     waits(&cluster, 3, "start node 1");
     assert!(!writes(&cluster, 2, "second"));
@@ -56,7 +52,7 @@ fn a_late_founder_that_is_wiped_makes_no_quorum_with_a_member_that_never_met_it(
 fn of_several_configured_groups_with_one_id_only_one_serves() {
     let mut cluster = Cluster::new(&[1], "").without_catalog();
     for node in 1..=3 {
-        edit(&mut cluster, node, |it| {
+        edit(cluster.node(node), |it| {
             it.replace("members = [1, 2, 3]", &format!("members = [{node}]"))
         });
     }
@@ -71,7 +67,7 @@ fn of_several_configured_groups_with_one_id_only_one_serves() {
 
     // Deleting the table does not delete the replica.
     cluster.node(2).kill();
-    edit(&mut cluster, 2, |it| it.split("[[group]]").next().unwrap().to_owned());
+    edit(cluster.node(2), |it| it.split("[[group]]").next().unwrap().to_owned());
     cluster.node(2).start();
     waits(&cluster, 2, "has another group with this id");
 }
@@ -79,7 +75,7 @@ fn of_several_configured_groups_with_one_id_only_one_serves() {
 #[test]
 fn a_majority_starts_beside_a_node_with_other_members() {
     let mut cluster = Cluster::new(&[1], "").without_catalog();
-    edit(&mut cluster, 3, |it| it.replace("members = [1, 2, 3]", "members = [3]"));
+    edit(cluster.node(3), |it| it.replace("members = [1, 2, 3]", "members = [3]"));
     [3, 1, 2].into_iter().for_each(|node| cluster.node(node).start());
     until("a write", || writes(&cluster, 1, "first").then_some(()));
     waits(&cluster, 3, "has another group with this id");

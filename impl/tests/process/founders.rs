@@ -3,8 +3,9 @@
 
 use crate::{
     admin,
-    cluster::{Cluster, roadstead, until},
+    cluster::{Cluster, until},
     copies::{replace_disk, restore, undetectable_copy},
+    steps::{bring_up, edit, run_at, wait_for_state, wipe},
 };
 use serde_json::json;
 use std::fs;
@@ -36,16 +37,14 @@ impl Founding for Cluster {
                 file = file.split("[[peer]]").next().unwrap().to_owned() + extra;
             }
             fs::write(node.config(), file).unwrap();
-            node.start();
-            node.wait_until_up();
+            bring_up(node);
         }
         self.groups.push(9);
         self
     }
 
     fn at(&self, node: u32, line: &str) -> Option<String> {
-        let words = line.split(' ').chain(["--endpoints", self.endpoint(node), "--timeout", "2"]);
-        let output = roadstead(&Vec::from_iter(words));
+        let output = run_at(self, node, &format!("{line} --timeout 2"));
         output.status.success().then(|| String::from_utf8(output.stdout).unwrap().trim().to_owned())
     }
 
@@ -71,7 +70,7 @@ impl Founding for Cluster {
     }
 
     fn wait_until_fenced(&self) {
-        until("the fence", || (self.nodes[0].group(9)?["state"] == "recovering").then_some(()));
+        wait_for_state(self, 1, 9, "recovering");
         assert_eq!(self.stale(), None);
         let ready = admin::text(self.endpoint(1), "/readyz");
         assert!(ready.unwrap_err().to_string().starts_with("HTTP/1.1 503"));
@@ -103,7 +102,7 @@ fn a_wiped_founder_stays_fenced_until_it_is_replaced() {
     let mut cluster = Cluster::new(&[], "").start_with_founder(IN_FILE);
     cluster.grow_to(&[2, 3]);
     cluster.node(1).kill();
-    fs::remove_dir_all(cluster.node(1).data()).unwrap();
+    wipe(cluster.node(1));
     cluster.node(1).start();
     let id = until("the advice", || {
         let log = cluster.nodes[0].log();
@@ -117,7 +116,7 @@ fn a_wiped_founder_stays_fenced_until_it_is_replaced() {
     cluster.wait_until_fenced();
 
     cluster.node(1).kill();
-    fs::remove_dir_all(cluster.node(1).data()).unwrap();
+    wipe(cluster.node(1));
     cluster.node(1).start_with(&["--replaces", &id]);
     cluster.node(2).start();
     cluster.node(3).start();
@@ -177,11 +176,9 @@ fn followers_ask_no_leader_that_has_restarted_on_a_copy() {
     let mut cluster = Cluster::new(&[], "").start_with_founder(IN_FILE);
     for node in &mut cluster.nodes[1..] {
         node.kill();
-        let file = fs::read_to_string(node.config()).unwrap();
         let slow = "profile = \"fast\"\nelection_timeout_ms = 60000\n";
-        fs::write(node.config(), file.replace("profile = \"fast\"\n", slow)).unwrap();
-        node.start();
-        node.wait_until_up();
+        edit(node, |text| text.replace("profile = \"fast\"\n", slow));
+        bring_up(node);
     }
     cluster.put_at(1, "key", "early");
     for id in [2, 3] {

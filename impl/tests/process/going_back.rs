@@ -4,9 +4,10 @@
 use crate::{
     admin,
     cluster::{Cluster, until},
+    steps::{run_at, scratch, wipe},
 };
 use serde_json::{Value, json};
-use std::{collections::BTreeSet, fs};
+use std::collections::BTreeSet;
 
 /// In base64, as are the values.
 const KEY: &str = "a2V5";
@@ -43,9 +44,7 @@ fn assert_outdated(cluster: &Cluster, seen: &Seen) -> Seen {
     let compare = json!({ "key": KEY, "target": "MOD", "mod_revision": seen.revision });
     let swapped = call(cluster, 1, "txn", &json!({ "compare": [compare] }));
     assert_ne!(swapped["succeeded"], true, "{swapped}");
-    let resume =
-        format!("kv watch key --rev {} --endpoints {}", seen.revision + 1, cluster.endpoint(1));
-    let watched = crate::cluster::roadstead(&Vec::from_iter(resume.split(' ')));
+    let watched = run_at(cluster, 1, &format!("kv watch key --rev {}", seen.revision + 1));
     assert!(String::from_utf8_lossy(&watched.stderr).contains("compacted"), "{watched:?}");
     next
 }
@@ -69,9 +68,9 @@ fn a_forced_recovery_skips_the_revisions_and_terms_of_the_lost_members() {
     assert!(assert_outdated(&cluster, &seen).term > seen.term);
 }
 
-fn wipe(cluster: &mut Cluster) {
+fn wipe_all(cluster: &mut Cluster) {
     cluster.kill_all();
-    cluster.nodes.iter().for_each(|node| fs::remove_dir_all(node.data()).unwrap());
+    cluster.nodes.iter().for_each(wipe);
 }
 
 fn restore_offline(cluster: &mut Cluster, file: &str) {
@@ -83,11 +82,11 @@ fn restore_offline(cluster: &mut Cluster, file: &str) {
 
 fn restores(options: impl Fn(&mut Cluster) -> Option<String>) {
     let mut cluster = Cluster::new(&[1], "").without_catalog().start_steady();
-    let file = cluster.nodes[0].folder.join("all.backup").display().to_string();
+    let file = scratch(&cluster, "all.backup");
     put(&cluster, 1, "kept");
     cluster.does(&format!("backup save {file}"));
     let seen = (0..4).map(|_| put(&cluster, 1, "lost")).max_by_key(|it| it.revision).unwrap();
-    wipe(&mut cluster);
+    wipe_all(&mut cluster);
     if let Some(command) = options(&mut cluster) {
         cluster.does(&command.replace("FILE", &file));
     } else {
@@ -124,11 +123,11 @@ fn an_in_place_restore_of_a_new_cluster_skips_the_revisions_of_the_lost_one() {
 #[test]
 fn each_offline_restore_of_one_snapshot_has_its_own_cluster_id() {
     let mut cluster = Cluster::new(&[1], "").without_catalog().start_steady();
-    let file = cluster.nodes[0].folder.join("snapshot.db").display().to_string();
+    let file = scratch(&cluster, "snapshot.db");
     let mut ids = BTreeSet::from([put(&cluster, 1, "kept").cluster_id]);
     cluster.does(&format!("backup export --format etcd --group 1 {file}"));
     for _ in 0..2 {
-        wipe(&mut cluster);
+        wipe_all(&mut cluster);
         restore_offline(&mut cluster, &format!("{file} --to 1"));
         let agreed = until("one id on all members", || {
             let [one, two, three] = [1, 2, 3].map(|node| put(&cluster, node, "lost").cluster_id);
@@ -142,12 +141,12 @@ fn each_offline_restore_of_one_snapshot_has_its_own_cluster_id() {
 #[ignore = "step pbft-tests"]
 fn a_pbft_group_that_a_restore_creates_has_another_cluster_id() {
     let mut cluster = Cluster::pbft(&[], "[etcd]\ndefault_group = 1").start_steady();
-    let file = cluster.nodes[0].folder.join("all.backup").display().to_string();
+    let file = scratch(&cluster, "all.backup");
     cluster.wait_until_connected();
     cluster.does("group add 1 --members 1,2,3,4 --consensus-protocol pbft");
     let seen = put(&cluster, 1, "kept");
     cluster.does(&format!("backup save {file}"));
-    wipe(&mut cluster);
+    wipe_all(&mut cluster);
     cluster.start_all();
     cluster.wait_until_connected();
     cluster.does(&format!("backup restore {file} --keep-revisions"));

@@ -3,7 +3,8 @@
 use crate::{
     admin,
     cluster::{Cluster, roadstead, until},
-    writers::{Load, kv},
+    steps::{bring_up, edit, printed},
+    writers::{Background, Load, kv},
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::{
@@ -27,27 +28,14 @@ fn forget_log(data: &Path) {
 }
 
 /// Adds group 9 on all members.
-fn add(endpoints: &str, more: &[&str]) -> Output {
-    let args = [
-        "group",
-        "add",
-        "9",
-        "--members",
-        "1,2,3",
-        "--consensus-protocol",
-        "raft",
-        "--endpoints",
-        endpoints,
-    ];
-    roadstead(&[&args, more].concat())
+fn add(endpoints: &str, generation: &str) -> Output {
+    let line =
+        format!("group add 9 --members 1,2,3 --consensus-protocol raft --generation {generation}");
+    roadstead(&Vec::from_iter(line.split(' ').chain(["--endpoints", endpoints])))
 }
 
 fn remove(endpoints: &str) -> Output {
     roadstead(&["group", "remove", "9", "--yes", "--endpoints", endpoints])
-}
-
-fn stderr(output: &Output) -> String {
-    [&output.stdout[..], &output.stderr[..]].map(String::from_utf8_lossy).concat()
 }
 
 #[test]
@@ -55,9 +43,7 @@ fn stderr(output: &Output) -> String {
 fn groups_come_and_go_under_load_and_survive_kill_9() {
     let mut cluster = Cluster::start(&[1, 2], "");
     let endpoints = cluster.endpoints().join(",");
-    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(20);
+    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(5)).started(20);
 
     let nine = kv(&cluster.client(Duration::from_secs(20)), 9);
     let put = |key: &str| load.block_on(nine.put(PutRequest::new(key.to_owned(), "value")));
@@ -68,20 +54,20 @@ fn groups_come_and_go_under_load_and_survive_kill_9() {
     let unknown = roadstead(&["kv", "get", "early", "--group", "9", "--endpoints", &endpoints]);
     assert!(
         unknown.status.code() == Some(1)
-            && stderr(&unknown).contains("group 9 was not found on any contacted node"),
+            && printed(&unknown).contains("group 9 was not found on any contacted node"),
         "{}",
-        stderr(&unknown)
+        printed(&unknown)
     );
     assert!(admin::get(cluster.endpoint(1), "/v1/groups/9").is_err());
 
     for generation in ["1", "2", "3"] {
-        let added = add(&endpoints, &["--generation", generation]);
-        assert!(added.status.success(), "{}", stderr(&added));
-        let again = add(&endpoints, &["--generation", generation]);
+        let added = add(&endpoints, generation);
+        assert!(added.status.success(), "{}", printed(&added));
+        let again = add(&endpoints, generation);
         assert!(
-            again.status.success() && stderr(&again).contains("was there already"),
+            again.status.success() && printed(&again).contains("was there already"),
             "{}",
-            stderr(&again)
+            printed(&again)
         );
         let revision = put("key").unwrap().revision;
         assert_eq!(revision, 2, "a new life begins empty");
@@ -89,32 +75,28 @@ fn groups_come_and_go_under_load_and_survive_kill_9() {
         let leader = cluster.leader(9);
         cluster.node(leader).kill();
         assert_eq!(put("key").unwrap().revision, 3);
-        cluster.node(leader).start();
-        cluster.node(leader).wait_until_up();
+        bring_up(cluster.node(leader));
         assert!(cluster.nodes[leader as usize - 1].group(9).is_some(), "it survives a restart");
 
         let removed = remove(&endpoints);
-        assert!(removed.status.success(), "{}", stderr(&removed));
+        assert!(removed.status.success(), "{}", printed(&removed));
         assert!(matches!(put("late"), Err(KvFailure::Rejected(Rejected::NoSuchGroup { .. }))));
-        let risen = add(&endpoints, &["--generation", generation]);
+        let risen = add(&endpoints, generation);
         assert!(
-            !risen.status.success() && stderr(&risen).contains("generation"),
+            !risen.status.success() && printed(&risen).contains("generation"),
             "{}",
-            stderr(&risen)
+            printed(&risen)
         );
         load.acknowledged(20);
     }
     let follower = cluster.follower(1);
     cluster.node(follower).kill();
-    cluster.node(follower).start();
-    cluster.node(follower).wait_until_up();
+    bring_up(cluster.node(follower));
     assert!(
         cluster.nodes[follower as usize - 1].group(9).is_none(),
         "what was removed stays removed"
     );
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 /// The command may be repeated until every member has done it, whoever died meanwhile.
@@ -124,7 +106,7 @@ fn kill_9_while_groups_are_added_and_removed_leaves_nothing_half_done() {
     let mut cluster = Cluster::start(&[1], "");
     let endpoints = cluster.endpoints().join(",");
     let nine = kv(&cluster.client(Duration::from_secs(20)), 9);
-    let load = Load::new(&cluster, &[1], 0, Duration::from_secs(5));
+    let background = Background::start();
     let mut rng = StdRng::seed_from_u64(3);
     for generation in 1..=3 {
         let generation = generation.to_string();
@@ -136,25 +118,24 @@ fn kill_9_while_groups_are_added_and_removed_leaves_nothing_half_done() {
                 std::thread::sleep(moment); // the random moment
                 cluster.node(victim).kill();
             });
-            cluster.node(victim).start();
-            cluster.node(victim).wait_until_up();
+            bring_up(cluster.node(victim));
         };
-        disturbed(&mut cluster, &|| add(&endpoints, &["--generation", &generation]));
-        let added = add(&endpoints, &["--generation", &generation]);
-        assert!(added.status.success(), "{}", stderr(&added));
+        disturbed(&mut cluster, &|| add(&endpoints, &generation));
+        let added = add(&endpoints, &generation);
+        assert!(added.status.success(), "{}", printed(&added));
         cluster.leader(9);
         for _ in 0..20 {
-            load.block_on(nine.put(PutRequest::new("key", "value"))).unwrap();
+            background.block_on(nine.put(PutRequest::new("key", "value"))).unwrap();
         }
         disturbed(&mut cluster, &|| remove(&endpoints));
         let removed = remove(&endpoints);
         let gone = |id: u32| cluster.nodes[id as usize - 1].group(9).is_none();
         assert!(
-            removed.status.success() || stderr(&removed).contains("group 9"),
+            removed.status.success() || printed(&removed).contains("group 9"),
             "{}",
-            stderr(&removed)
+            printed(&removed)
         );
-        assert!([1, 2, 3].into_iter().all(gone), "{}", stderr(&removed));
+        assert!([1, 2, 3].into_iter().all(gone), "{}", printed(&removed));
     }
     cluster.wait_until_level();
 }
@@ -169,8 +150,7 @@ fn a_removed_group_of_the_configuration_keeps_no_node_from_starting() {
     let restart = |cluster: &mut Cluster| {
         for id in 1..=3 {
             cluster.node(id).terminate();
-            cluster.node(id).start();
-            cluster.node(id).wait_until_up();
+            bring_up(cluster.node(id));
         }
     };
     restart(&mut cluster);
@@ -178,9 +158,7 @@ fn a_removed_group_of_the_configuration_keeps_no_node_from_starting() {
     assert!(cluster.nodes[0].group(9).is_none());
     assert!(cluster.nodes[0].log().contains("increase its `generation` there"));
     for node in &cluster.nodes {
-        let text = std::fs::read_to_string(node.config()).unwrap();
-        std::fs::write(node.config(), text.replace("id = 9\n", "id = 9\ngeneration = 2\n"))
-            .unwrap();
+        edit(node, |text| text.replace("id = 9\n", "id = 9\ngeneration = 2\n"));
     }
     restart(&mut cluster);
     cluster.leader(9);
@@ -194,14 +172,13 @@ fn a_group_that_has_stopped_on_one_member_is_not_removed_by_the_way() {
     cluster.start_all();
     cluster.wait_until_connected();
     let nine = kv(&cluster.client(Duration::from_secs(20)), 9);
-    let load = Load::new(&cluster, &[1], 0, Duration::from_secs(5));
-    load.block_on(nine.put(PutRequest::new("key", "value"))).unwrap();
+    let background = Background::start();
+    background.block_on(nine.put(PutRequest::new("key", "value"))).unwrap();
     cluster.wait_until_level();
     let victim = cluster.follower(9);
     cluster.node(victim).terminate();
     forget_log(&cluster.node(victim).data());
-    cluster.node(victim).start();
-    cluster.node(victim).wait_until_up();
+    bring_up(cluster.node(victim));
     let stopped = until("the group to have stopped", || {
         cluster.nodes[victim as usize - 1].group(9).filter(|group| group["state"] == "failed")
     });
@@ -209,9 +186,9 @@ fn a_group_that_has_stopped_on_one_member_is_not_removed_by_the_way() {
     assert!(reason.contains("roadstead repair DATA --group N"), "{reason}");
     let removed = remove(cluster.endpoint(victim));
     assert!(
-        removed.status.code() == Some(2) && stderr(&removed).contains("--even-healthy"),
+        removed.status.code() == Some(2) && printed(&removed).contains("--even-healthy"),
         "{}",
-        stderr(&removed)
+        printed(&removed)
     );
     // Nor does it count for the quorum that would remain, once it has answered a heartbeat. It has
     // had many when a transfer to it is given up.
@@ -228,7 +205,7 @@ fn a_group_that_has_stopped_on_one_member_is_not_removed_by_the_way() {
         &format!("group members 9 remove {healthy}"),
         "remove the voters that are down first",
     );
-    load.block_on(nine.put(PutRequest::new("key", "value"))).unwrap();
+    background.block_on(nine.put(PutRequest::new("key", "value"))).unwrap();
 
     [leader, healthy].into_iter().for_each(|node| cluster.node(node).kill());
     cluster.refuses("group remove 9 --yes", "is unreachable and may have a healthy replica");
@@ -255,10 +232,10 @@ fn wrong_groups_are_refused_by_name_on_the_port() {
     ] {
         let output = roadstead(&[&["group"], args, &["--endpoints", &endpoints]].concat());
         assert!(
-            output.status.code() == Some(code) && stderr(&output).contains(words),
+            output.status.code() == Some(code) && printed(&output).contains(words),
             "{args:?}: {:?} {}",
             output.status,
-            stderr(&output)
+            printed(&output)
         );
     }
     let group = cluster.nodes[0].group(1).unwrap();

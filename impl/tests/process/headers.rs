@@ -3,6 +3,7 @@
 
 use crate::{
     cluster::{Cluster, until},
+    steps::bring_up,
     writers::{Load, kv},
 };
 use roadstead::{
@@ -20,8 +21,7 @@ fn switch(cluster: &mut Cluster, load: &Load, id: u32, header: &str) {
     let node = cluster.node(id);
     node.terminate();
     node.set_header(header);
-    node.start();
-    node.wait_until_up();
+    bring_up(node);
     let commit = until("a leader that all nodes know", || {
         let leader = cluster.leader(0);
         cluster.nodes[leader as usize - 1].group(0)?["commit"].as_u64()
@@ -61,9 +61,7 @@ fn headers_are_switched_node_by_node_under_load() {
     let status =
         crate::cluster::roadstead(&["status", "--endpoints", &cluster.endpoints().join(",")]);
     assert!(String::from_utf8_lossy(&status.stdout).contains("2 of 2, 2 legacy"), "{status:?}");
-    let mut load = Load::new(&cluster, &[0], 6, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(WRITES_PER_STEP);
+    let mut load = Load::new(&cluster, &[0], 6, Duration::from_secs(5)).started(WRITES_PER_STEP);
 
     let seven = kv(&cluster.client(Duration::from_secs(10)), 7);
     let put = |load: &Load| load.block_on(seven.put(PutRequest::new("key", "value")));
@@ -91,9 +89,7 @@ fn headers_are_switched_node_by_node_under_load() {
     all_speak(&cluster, 1);
     put(&load).expect("group 7 works");
     load.acknowledged(WRITES_PER_STEP);
-    load.stop();
-    cluster.wait_until_level();
-    let figures = load.check_all();
+    let figures = load.finish(&cluster);
     eprintln!("{figures:?}");
     assert!(figures.acknowledged >= 8 * WRITES_PER_STEP);
 }
@@ -104,13 +100,9 @@ fn headers_are_switched_node_by_node_under_load() {
 fn a_node_goes_back_to_the_legacy_header() {
     let mut cluster = Cluster::new(&[0], "").without_founders();
     cluster.start_all();
-    let mut load = Load::new(&cluster, &[0], 4, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(WRITES_PER_STEP);
+    let mut load = Load::new(&cluster, &[0], 4, Duration::from_secs(5)).started(WRITES_PER_STEP);
     switch(&mut cluster, &load, 2, "legacy");
     speak(&cluster, &[(2, 1), (1, 2), (2, 3), (3, 2)], 0);
     speak(&cluster, &[(1, 3), (3, 1)], 1);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }

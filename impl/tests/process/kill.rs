@@ -4,7 +4,8 @@
 //! the choices of an earlier run.
 
 use crate::{
-    cluster::{Cluster, from_env, roadstead, until},
+    cluster::{Cluster, from_env, until},
+    steps::{bring_up, run_at},
     writers::{Figures, Load},
 };
 use rand::{
@@ -53,15 +54,14 @@ fn no_acknowledged_write_is_lost_by_kill_9_over_the_legacy_header() {
 fn stale_reads_need_a_quorum_only_after_a_crash() {
     let mut cluster = Cluster::start(&[1], "");
     let read = |cluster: &Cluster| {
-        let line = "kv get key --group 1 --consistency stale --value-only --timeout 1 --endpoints";
-        let output = roadstead(&Vec::from_iter(line.split(' ').chain([cluster.endpoint(1)])));
+        let line = "kv get key --group 1 --consistency stale --value-only --timeout 1";
+        let output = run_at(cluster, 1, line);
         output.status.success().then(|| String::from_utf8(output.stdout).unwrap().trim().to_owned())
     };
     let restart_cleanly = |cluster: &mut Cluster| {
         let node = cluster.node(1);
         node.terminate();
-        node.start();
-        node.wait_until_up();
+        bring_up(node);
     };
     cluster.does("kv put key old --group 1");
     cluster.wait_until_level();
@@ -70,8 +70,7 @@ fn stale_reads_need_a_quorum_only_after_a_crash() {
     until("a write", || cluster.command("kv put key new --group 1").0.then_some(()));
     [2, 3].into_iter().for_each(|node| cluster.node(node).kill());
 
-    cluster.node(1).start();
-    cluster.node(1).wait_until_up();
+    bring_up(cluster.node(1));
     assert_eq!(read(&cluster), None);
     restart_cleanly(&mut cluster);
     assert_eq!(read(&cluster), None, "a clean stop does not make up for the crash");

@@ -79,9 +79,7 @@ fn flood_one_group(cluster: Cluster) {
     };
     let (flooded, beside) = leaders.iter().find_map(pair).unwrap();
     let others = Vec::from_iter(GROUPS.into_iter().filter(|group| *group != flooded));
-    let mut load = Load::new(&cluster, &[beside], 4, PATIENCE);
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[beside], 4, PATIENCE).started(50);
     let (epochs_before, before) = (epochs(&cluster, &others), written(&load));
 
     let troubles = Background::start();
@@ -137,9 +135,7 @@ fn connections_that_die_in_silence_are_dialled_again() {
     let (links, mut cluster) = Links::cluster(&[1], "");
     cluster.start_all();
     // A client that was told the leader's address has a proxy's, and its connection dies, too.
-    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(2));
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(2)).started(50);
     links.forget();
     let begun = Instant::now();
     until("a node to notice", || {
@@ -149,7 +145,5 @@ fn connections_that_die_in_silence_are_dialled_again() {
     let took = begun.elapsed();
     eprintln!("writes go on {took:.1?} after all connections died");
     timing_target!(took < Duration::from_secs(10), "the first writes came after {took:?}");
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }

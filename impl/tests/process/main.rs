@@ -51,6 +51,7 @@ mod slow;
 mod small_disk;
 mod snapshot;
 mod start;
+mod steps;
 mod transcripts;
 mod writers;
 

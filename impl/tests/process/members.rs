@@ -3,6 +3,7 @@
 use crate::{
     admin,
     cluster::{Cluster, free_endpoint, from_env, roadstead, until},
+    steps::{bring_up, edit, grow, raft_beside_pbft, run_at, wait_for_state, wipe},
     writers::Load,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -48,10 +49,7 @@ impl Membership for Cluster {
 
     fn grow(&mut self, extra: &str) {
         self.does("group set 1 --pin");
-        let id = self.add_node(extra);
-        self.node(id).start();
-        self.node(id).wait_until_up();
-        self.does(&format!("node address {id} {}", self.endpoint(id)));
+        grow(self, extra);
     }
 
     fn leading(&self) -> Option<(u32, GroupStatus)> {
@@ -72,8 +70,8 @@ impl Membership for Cluster {
     fn start_3_wiped(&mut self) {
         let peer = format!("[[peer]]\nid = 4\naddr = \"{}\"\n", self.endpoint(4));
         let node = self.node(3);
-        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + &peer).unwrap();
-        fs::remove_dir_all(node.data()).unwrap();
+        edit(node, |text| text + &peer);
+        wipe(node);
         node.start();
     }
 
@@ -95,8 +93,7 @@ fn dead_nodes_are_replaced_while_clients_write() {
         cluster.node(old).kill();
         // Only now, or the controller would move replicas to it by itself.
         let new = old + 3;
-        cluster.node(new).start();
-        cluster.node(new).wait_until_up();
+        bring_up(cluster.node(new));
         cluster.does(&format!("node replace {old} {new} --addr {}", cluster.endpoint(new)));
     }
     load.stop();
@@ -172,8 +169,7 @@ fn a_member_that_was_removed_while_it_was_away_leaves_and_stays_out() {
         cluster.node(3).start();
         until("the deletion", || (cluster.deletions(3) == 1).then_some(()));
         cluster.node(3).kill();
-        cluster.node(3).start();
-        cluster.node(3).wait_until_up();
+        bring_up(cluster.node(3));
         assert_eq!(cluster.node(3).group(1), None, "although its file names the group");
         cluster.does("group members 1 add 3 --wait");
     }
@@ -192,8 +188,7 @@ fn a_node_that_has_missed_its_removal_does_not_block_the_next() {
     {
         cluster.does(line);
     }
-    cluster.node(3).start();
-    cluster.node(3).wait_until_up();
+    bring_up(cluster.node(3));
     cluster.does("node forget 2");
     assert_eq!(cluster.node(1).peer(2), None);
 }
@@ -207,7 +202,7 @@ fn a_wiped_disk_under_its_old_id_is_refused_until_it_says_so() {
     cluster.does("node replace 3 4");
     cluster.wait_until_connected();
     cluster.node(4).kill();
-    fs::remove_dir_all(cluster.node(4).data()).unwrap();
+    wipe(cluster.node(4));
     cluster.node(4).start();
     let store = until("the advice", || {
         let reason = cluster.node(1).peer(4)?["reason"].as_str()?.to_owned();
@@ -215,7 +210,7 @@ fn a_wiped_disk_under_its_old_id_is_refused_until_it_says_so() {
     });
     assert_eq!(cluster.node(4).group(1), None);
     cluster.node(4).kill();
-    fs::remove_dir_all(cluster.node(4).data()).unwrap();
+    wipe(cluster.node(4));
     cluster.node(4).start_with(&["--replaces", &store]);
     until("node 4 to lead", || cluster.command("group lead 1 --to 4").0.then_some(()));
 }
@@ -241,7 +236,7 @@ fn a_wiped_disk_is_refused_by_a_member_that_joined_while_it_was_down() {
     });
 
     cluster.node(3).kill();
-    fs::remove_dir_all(cluster.node(3).data()).unwrap();
+    wipe(cluster.node(3));
     cluster.node(3).start_with(&["--replaces", &store]);
     cluster.wait_until_met(4, 3);
     cluster.node(1).start();
@@ -277,8 +272,7 @@ fn a_node_that_met_the_wiped_disk_first_does_not_join_beside_it() {
 fn a_learner_that_cannot_catch_up_holds_nobody_up_and_is_given_up() {
     let mut cluster = Cluster::start(&[1], "");
     let id = cluster.add_node("");
-    let file = cluster.node(id).config();
-    fs::write(&file, fs::read_to_string(&file).unwrap().replace("faults", "another")).unwrap();
+    edit(cluster.node(id), |text| text.replace("faults", "another"));
     cluster.node(id).start();
     cluster.refuses("group members 1 add 4", "roadstead node address 4");
     cluster.does(&format!("node address 4 {}", cluster.endpoint(id)));
@@ -344,8 +338,7 @@ fn the_survivor_with_the_newest_log_goes_on_and_lost_members_are_stopped() {
     cluster.does("kv put kept yes");
     cluster.kill_all();
     for id in [1, 5] {
-        cluster.node(id).start();
-        cluster.node(id).wait_until_up();
+        bring_up(cluster.node(id));
     }
     assert!(
         cluster.does("group recover 1 --lost 2,3,4 --yes").contains("node 1 has the newest log")
@@ -353,9 +346,7 @@ fn the_survivor_with_the_newest_log_goes_on_and_lost_members_are_stopped() {
     cluster.node(1).kill();
     (1..=3).for_each(|id| cluster.node(id).start());
     for id in [2, 3] {
-        until("the old life to stop", || {
-            (cluster.node(id).group(1)?["state"] == "failed").then_some(())
-        });
+        wait_for_state(&cluster, id, 1, "failed");
     }
     until("a leader of the new life", || cluster.leading());
     assert_eq!(cluster.shows("group members 1 add 2,3 --wait"), "group 1: 1, 2, 3, 5\n");
@@ -364,12 +355,7 @@ fn the_survivor_with_the_newest_log_goes_on_and_lost_members_are_stopped() {
 }
 
 fn raft_group_beside_pbft(nodes: usize) -> Cluster {
-    let mut cluster = Cluster::pbft_of(nodes, &[2], "");
-    for node in &cluster.nodes[..3] {
-        let raft = "[[group]]\nid = 1\nmembers = [1, 2, 3]\nconsensus_protocol = \"raft\"\n";
-        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + raft).unwrap();
-    }
-    cluster.start_all();
+    let cluster = raft_beside_pbft(3, nodes);
     cluster.wait_until_connected();
     until("the pin", || cluster.command("group set 1 --pin").0.then_some(()));
     cluster
@@ -409,9 +395,10 @@ fn a_member_that_trusts_none_of_the_voters_is_brought_back_by_the_operator() {
             until("the recovery", || cluster.command(recover).0.then_some(()));
             4
         };
-        let read = ["kv", "get", "kept", "--group", "1", "--consistency", "stale", "--endpoints"];
-        let read = [&read[..], &[cluster.endpoint(asked)]].concat();
-        until("the value", || roadstead(&read).stdout.ends_with(b"yes\n").then_some(()));
+        let read = "kv get kept --group 1 --consistency stale";
+        until("the value", || {
+            run_at(&cluster, asked, read).stdout.ends_with(b"yes\n").then_some(())
+        });
     }
 }
 
@@ -425,9 +412,7 @@ fn a_voter_that_returns_after_a_recovery_from_a_learner_is_stopped() {
     cluster.node(3).start();
     until("the recovery", || cluster.command("group recover 1 --lost 1,2 --yes").0.then_some(()));
     cluster.node(1).start();
-    until("the old life to stop", || {
-        (cluster.node(1).group(1)?["state"] == "failed").then_some(())
-    });
+    wait_for_state(&cluster, 1, 1, "failed");
     let status =
         until("the catalog's quorum", || Some(cluster.command("status")).filter(|it| it.0));
     assert!(status.1.contains("was recovered without this member"));

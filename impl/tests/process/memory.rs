@@ -6,6 +6,7 @@ use crate::{
     cluster::{Cluster, until},
     links::Proxy,
     meter::peak_mib,
+    steps::edit,
     usage::Usage,
     writers::kv,
 };
@@ -71,9 +72,7 @@ impl Site {
         for (node, groups) in cluster.nodes.iter_mut().zip([&*groups, "", ""]) {
             let timers = "request_timeout_ms = 300000\nread_timeout_ms = 300000\n\
                           keepalive_timeout_ms = 300000";
-            let config = fs::read_to_string(node.config()).unwrap();
-            fs::write(node.config(), config.replace("profile = \"fast\"", timers) + groups)
-                .unwrap();
+            edit(node, |text| text.replace("profile = \"fast\"", timers) + groups);
             // The figures count allocated bytes. How many freed pages are still resident depends on
             // the speed of the load.
             node.set("_RJEM_MALLOC_CONF", "dirty_decay_ms:0");

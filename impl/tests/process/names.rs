@@ -4,7 +4,8 @@
 use crate::{
     cluster::Cluster,
     mounts::Mounts,
-    writers::{Load, kv},
+    steps::edit,
+    writers::{Background, kv},
 };
 use roadstead::service::kv::PutRequest;
 use roadstead_tools::{Tool, dns, require};
@@ -92,11 +93,12 @@ fn slow_name_servers_keep_no_nodes_apart() {
         Cluster::linked(&[1], "", |_, peer, address| format!("n{peer}.example:{}", port(address)));
     let _mounts = server.serve(&mut cluster);
     cluster.start_all();
-    let load = Load::new(&cluster, &[1], 0, Duration::from_secs(10));
-    load.block_on(
-        kv(&cluster.client(Duration::from_secs(10)), 1).put(PutRequest::new("key", "value")),
-    )
-    .unwrap();
+    let background = Background::start();
+    background
+        .block_on(
+            kv(&cluster.client(Duration::from_secs(10)), 1).put(PutRequest::new("key", "value")),
+        )
+        .unwrap();
 }
 
 /// Goal: look-ups that hang take no thread from those who read logs. Method: each node has more
@@ -112,17 +114,16 @@ fn silent_name_servers_stop_no_group() {
     // A group's first start waits for most peers.
     let mut cluster = Cluster::start(&[1], "[limits]\nlog_cache_bytes = 1_048_576\n");
     cluster.kill_all();
-    for config in cluster.nodes.iter().map(|it| it.config()) {
-        fs::write(&config, fs::read_to_string(&config).unwrap() + "\n" + &silent).unwrap();
-    }
+    cluster.nodes.iter().for_each(|node| edit(node, |text| text + "\n" + &silent));
     let _mounts = server.serve(&mut cluster);
     cluster.start_all();
     let away = cluster.follower(1);
     cluster.node(away).kill();
-    let load = Load::new(&cluster, &[1], 0, Duration::from_secs(10));
+    let background = Background::start();
     let client = kv(&cluster.client(Duration::from_secs(10)), 1);
     for number in 0..40 {
-        load.block_on(client.put(PutRequest::new(format!("key{number}"), vec![b'x'; 100 << 10])))
+        background
+            .block_on(client.put(PutRequest::new(format!("key{number}"), vec![b'x'; 100 << 10])))
             .unwrap();
     }
     cluster.node(away).start();

@@ -61,9 +61,7 @@ fn flood(endpoint: &str, head: &[u8], piece: &[u8]) -> usize {
 #[ignore = "long tier"]
 fn rubbish_on_the_port_is_closed_and_disturbs_nobody() {
     let mut cluster = Cluster::new(&[1, 2], "").start_steady();
-    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(20);
+    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(5)).started(20);
     let epochs = |cluster: &Cluster| {
         [1, 2].map(|group| cluster.nodes[0].group(group).unwrap()["epoch"].clone())
     };
@@ -101,9 +99,7 @@ fn rubbish_on_the_port_is_closed_and_disturbs_nobody() {
         until_closed(silent);
         load.acknowledged(20);
     }
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
     timing_target!(epochs(&cluster) == before, "no leader was lost");
     for id in [1, 2, 3] {
         let pid = cluster.node(id).process().pid();

@@ -2,8 +2,9 @@
 
 use crate::{
     admin,
-    cluster::{Cluster, free_endpoint, roadstead, until},
+    cluster::{Cluster, free_endpoint, until},
     mounts::Mounts,
+    steps::{bring_up, run_at, scratch, wipe},
 };
 use roadstead_tools::{Tool, require};
 use std::{
@@ -12,7 +13,7 @@ use std::{
 };
 
 fn save(cluster: &Cluster, name: &str, options: &str) -> String {
-    let file = cluster.nodes[0].folder.join(name).display().to_string();
+    let file = scratch(cluster, name);
     cluster.does(format!("backup save {file} {options}").trim());
     file
 }
@@ -21,23 +22,17 @@ fn restore_line(cluster: &mut Cluster, node: u32, arguments: &str) -> String {
     format!("backup restore {arguments} --config {}", cluster.node(node).config().display())
 }
 
-fn wipe(cluster: &mut Cluster, node: u32) {
-    fs::remove_dir_all(cluster.node(node).data()).unwrap();
-}
-
 fn restore_and_start(cluster: &mut Cluster, node: u32, arguments: &str) {
-    wipe(cluster, node);
+    wipe(cluster.node(node));
     let line = restore_line(cluster, node, arguments);
     cluster.does(&line);
-    cluster.node(node).start();
-    cluster.node(node).wait_until_up();
+    bring_up(cluster.node(node));
 }
 
 /// Runs a command against one node until it succeeds.
 fn on(cluster: &Cluster, node: u32, line: &str) -> String {
-    let line = format!("{line} --endpoints {}", cluster.endpoint(node));
-    until(&line, || {
-        let output = roadstead(&Vec::from_iter(line.split(' ')));
+    until(line, || {
+        let output = run_at(cluster, node, line);
         output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
     })
 }
@@ -95,7 +90,7 @@ fn empty_members_do_not_outvote_a_restored_one() {
     cluster.kill_all();
     restore_and_start(&mut cluster, 1, &file);
     for node in [2, 3] {
-        wipe(&mut cluster, node);
+        wipe(cluster.node(node));
         cluster.node(node).start();
         assert_eq!(cluster_id(&cluster, node), cluster_id(&cluster, 1));
         assert_eq!(until("its group", || cluster.node(node).group(1))["state"], "recovering");
@@ -116,7 +111,7 @@ fn a_restored_pbft_group_serves_without_its_first_primaries_and_repairs_an_empty
         on(&cluster, 3, "kv put other new --group 1");
         assert_eq!(get(&cluster, 4, "--group 1"), "saved\n");
     }
-    wipe(&mut cluster, 2);
+    wipe(cluster.node(2));
     cluster.node(2).start();
     cluster.wait_until_connected();
     cluster.does("node rekey 2");
@@ -139,7 +134,7 @@ fn lost_node() -> (Cluster, String) {
     on(&cluster, 1, "kv put key saved --group 1");
     let file = save(&cluster, "all", "--group 1");
     cluster.node(1).kill();
-    wipe(&mut cluster, 1);
+    wipe(cluster.node(1));
     (cluster, file)
 }
 

@@ -4,7 +4,8 @@
 use crate::{
     admin,
     cluster::{Cluster, until},
-    writers::{Load, kv},
+    steps::bring_up,
+    writers::{Background, kv},
 };
 use roadstead::service::kv::PutRequest;
 use roadstead_spec::wire::{
@@ -57,18 +58,20 @@ fn clients_that_take_all_connections_take_no_file_of_the_databases() {
     let mut cluster = Cluster::new(&[1], "");
     cluster.nodes.iter_mut().for_each(|node| node.limit_open_files(OPEN_FILES));
     cluster.start_all();
-    let load = Load::new(&cluster, &[1], 0, Duration::from_secs(20));
+    let background = Background::start();
     let writer = kv(&cluster.client(Duration::from_secs(20)), 1);
-    load.block_on(writer.put(PutRequest::new("key", "value"))).unwrap(); // it has its connection
+    // The writer has its connection before the crowd comes.
+    background.block_on(writer.put(PutRequest::new("key", "value"))).unwrap();
     let crowd: Vec<TcpStream> = cluster.endpoints().iter().flat_map(|it| crowd_at(it)).collect();
     assert!(crowd.len() > 16, "{} clients were answered", crowd.len());
 
     // Enough for a memtable, so that tables and journals are made.
     for number in 0..40 {
-        load.block_on(
-            writer.put(PutRequest::new(format!("key{}", number % 4), vec![b'x'; 1 << 20])),
-        )
-        .unwrap();
+        background
+            .block_on(
+                writer.put(PutRequest::new(format!("key{}", number % 4), vec![b'x'; 1 << 20])),
+            )
+            .unwrap();
     }
     for id in 1..=3 {
         assert!(!cluster.node(id).process().has_ended(), "node {id} lives");
@@ -135,7 +138,6 @@ fn health_and_metrics_answer_when_every_place_is_taken() {
 fn a_soft_limit_is_raised() {
     let mut cluster = Cluster::new(&[1], "");
     cluster.node(1).limit_open_files("-Sn 256");
-    cluster.node(1).start();
-    cluster.node(1).wait_until_up();
+    bring_up(cluster.node(1));
     assert!(admin::metric(cluster.endpoint(1), "process_max_fds").unwrap() > 256.0);
 }

@@ -4,14 +4,15 @@
 use crate::{
     cluster::{Cluster, DEADLINE, until},
     small_disk::SmallDisks,
-    writers::{Load, kv},
+    steps::edit,
+    writers::{Background, kv},
 };
 use roadstead::{
     client::{Consistency, KvFailure, Rejected},
     service::kv::{CompactRequest, PutRequest, RangeRequest},
 };
 use std::{
-    fs, thread,
+    thread,
     time::{Duration, Instant},
 };
 
@@ -34,16 +35,15 @@ fn a_disk_full_of_old_revisions_takes_writes_again_after_a_compaction() {
     let mut cluster = Cluster::new(&[], "[limits]\nsnapshot_bytes = 16_777_216\n");
     // The peers have no group, but the new one waits for their word.
     let alone = "\n[[group]]\nid = 1\nmembers = [1]\nconsensus_protocol = \"raft\"\n";
-    let config = cluster.node(1).config();
-    fs::write(&config, fs::read_to_string(&config).unwrap() + alone).unwrap();
+    edit(cluster.node(1), |text| text + alone);
     let _disks = SmallDisks::mount(&mut cluster, DISK_MIB);
     (1..=3).for_each(|id| cluster.node(id).start());
     cluster.node(1).wait_until_up();
-    let load = Load::new(&cluster, &[1], 0, PATIENCE);
+    let background = Background::start();
     let client = kv(&cluster.client(PATIENCE), 1);
     let put =
         |number: usize| {
-            load.block_on(client.put(PutRequest::new(
+            background.block_on(client.put(PutRequest::new(
                 format!("key{}", number % 10),
                 vec![number as u8; VALUE_BYTES],
             )))
@@ -61,7 +61,7 @@ fn a_disk_full_of_old_revisions_takes_writes_again_after_a_compaction() {
             refused += 1;
             // Refused by the service if it is done already, and by the node while less than half of
             // the reserve is free.
-            match load.block_on(async {
+            match background.block_on(async {
                 client.compact(CompactRequest { revision }).await.and(client.sweep().await)
             }) {
                 Ok(_)
@@ -73,7 +73,7 @@ fn a_disk_full_of_old_revisions_takes_writes_again_after_a_compaction() {
         };
     }
     assert!(refused > 0, "the disk never ran full, so nothing was tried");
-    let all = load
+    let all = background
         .block_on(client.range(
             RangeRequest { keys_only: true, ..RangeRequest::prefix("key") },
             Consistency::Linearizable,

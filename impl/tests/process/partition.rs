@@ -4,10 +4,11 @@
 use crate::{
     cluster::{Cluster, DEADLINE, until},
     links::Links,
+    steps::client_of,
     writers::{Load, kv},
 };
 use roadstead::{
-    client::{Client, ClientOptions, Consistency},
+    client::Consistency,
     service::kv::{PutRequest, RangeRequest},
 };
 use roadstead_tools::timing_target;
@@ -37,9 +38,7 @@ impl Net {
     fn start() -> Self {
         let (links, mut cluster) = Links::cluster(&[1], "");
         cluster.start_all();
-        let mut load = Load::new(&cluster, &[1], 6, PATIENCE);
-        load.start();
-        load.acknowledged(50);
+        let load = Load::new(&cluster, &[1], 6, PATIENCE).started(50);
         let leader = cluster.leader(1);
         let followers: Vec<u32> = [1, 2, 3].into_iter().filter(|id| *id != leader).collect();
         Self { cluster, links, load, leader, followers: [followers[0], followers[1]] }
@@ -101,14 +100,10 @@ impl Net {
     /// It may know the new leader and ask there; what it may not do is answer from what it has.
     fn old_leader_reads_nothing_stale(&self) {
         let others = self.followers.map(|id| self.cluster.endpoint(id));
-        let asks_others =
-            kv(&Client::new(ClientOptions { timeout: DEADLINE, ..ClientOptions::of(others) }), 1);
+        let asks_others = kv(&client_of(&others, DEADLINE), 1);
         self.load.block_on(asks_others.put(PutRequest::new("marker", "new"))).unwrap();
         let old = [self.cluster.endpoint(self.leader)];
-        let asks_old = kv(
-            &Client::new(ClientOptions { timeout: ELECTION_TIMEOUT * 2, ..ClientOptions::of(old) }),
-            1,
-        );
+        let asks_old = kv(&client_of(&old, ELECTION_TIMEOUT * 2), 1);
         if let Ok(read) = self
             .load
             .block_on(asks_old.range(RangeRequest::key("marker"), Consistency::Linearizable))

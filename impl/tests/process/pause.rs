@@ -2,6 +2,7 @@
 
 use crate::{
     cluster::{Cluster, until},
+    steps::{bring_up, client_of},
     writers::{Load, kv},
 };
 use roadstead::{
@@ -25,9 +26,7 @@ const SHUTDOWN_MAX: Duration = Duration::from_millis(2_500);
 #[test]
 fn sigterm_under_load_ends_with_0_and_loses_nothing() {
     let mut cluster = Cluster::start(&[1, 2], "");
-    let mut load = Load::new(&cluster, &[1, 2], 128, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(200);
+    let mut load = Load::new(&cluster, &[1, 2], 128, Duration::from_secs(5)).started(200);
     for _ in 0..2 {
         let leader = cluster.leader(1);
         let node = cluster.node(leader);
@@ -38,13 +37,10 @@ fn sigterm_under_load_ends_with_0_and_loses_nothing() {
         // Nothing new is taken in, so what has begun is soon done.
         timing_target!(begun.elapsed() < SHUTDOWN_MAX, "it took {:?}", begun.elapsed());
         load.acknowledged(20);
-        cluster.node(leader).start();
-        cluster.node(leader).wait_until_up();
+        bring_up(cluster.node(leader));
         load.acknowledged(20);
     }
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 /// Goal: a call that the shard has not seen yet is served, as is a login that checks its password.
@@ -80,9 +76,7 @@ fn sigterm_lets_a_call_finish_that_has_begun() {
 #[test]
 fn a_follower_that_stalls_harms_nobody_and_catches_up() {
     let mut cluster = Cluster::start(&[1, 2], "");
-    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(20);
+    let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(5)).started(20);
     let leader = cluster.leader(1);
     let still = [1, 2, 3].into_iter().find(|id| *id != leader && *id != cluster.leader(2)).unwrap();
     let epoch = |cluster: &Cluster| {
@@ -97,32 +91,20 @@ fn a_follower_that_stalls_harms_nobody_and_catches_up() {
     }
     cluster.node(still).process().signal(Signal::CONT);
     load.acknowledged(50);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
     timing_target!(epoch(&cluster) == before, "pre-vote: one that was away deposes nobody");
 }
 
 #[test]
 fn a_leader_that_stalls_is_replaced_and_reads_nothing_stale_when_it_wakes() {
     let mut cluster = Cluster::start(&[1], "");
-    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(20);
+    let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5)).started(20);
     for round in 0..3 {
         let old = cluster.leader(1);
-        let others: Vec<String> = cluster
-            .nodes
-            .iter()
-            .filter(|node| node.id != old)
-            .map(|node| node.endpoint.clone())
-            .collect();
+        let others = Vec::from_iter((1..=3).filter(|id| *id != old).map(|id| cluster.endpoint(id)));
         // The old leader's client has its connection before, and asks it alone.
         let asks_old = Client::new(ClientOptions::of([cluster.endpoint(old)]));
-        let asks_others = Client::new(ClientOptions {
-            timeout: Duration::from_secs(20),
-            ..ClientOptions::of(others)
-        });
+        let asks_others = client_of(&others, Duration::from_secs(20));
         let (asks_old, asks_others) = (kv(&asks_old, 1), kv(&asks_others, 1));
         load.block_on(asks_old.put(PutRequest::new("marker", format!("old {round}")))).unwrap();
 
@@ -150,9 +132,7 @@ fn a_leader_that_stalls_is_replaced_and_reads_nothing_stale_when_it_wakes() {
         });
         load.acknowledged(20);
     }
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 #[test]
@@ -162,9 +142,7 @@ fn a_peer_that_is_down_for_the_whole_test_costs_no_writes_and_no_busy_loop() {
         cluster.node(id).start();
     }
     cluster.wait_for_leaders();
-    let mut load = Load::new(&cluster, &[1, 2, 3], 3, Duration::from_secs(5));
-    load.start();
-    load.acknowledged(100);
+    let mut load = Load::new(&cluster, &[1, 2, 3], 3, Duration::from_secs(5)).started(100);
     load.stop();
     load.check_all();
     for id in [1, 2] {

@@ -3,6 +3,7 @@
 
 use crate::{
     cluster::{Cluster, until},
+    steps::{bring_up, raft_beside_pbft},
     writers::Load,
 };
 use std::{fs, os::unix::fs::PermissionsExt, process::Command, time::Duration};
@@ -15,22 +16,17 @@ const PATIENCE: Duration = Duration::from_secs(20);
 fn primaries_that_die_are_replaced() {
     let mut cluster = Cluster::pbft(&[1], "");
     cluster.start_all();
-    let mut load = Load::new(&cluster, &[1], 4, PATIENCE);
-    load.start();
-    load.acknowledged(100);
+    let mut load = Load::new(&cluster, &[1], 4, PATIENCE).started(100);
     for _ in 0..3 {
         let primary = cluster.leader(1);
         cluster.node(primary).kill();
         let next = until("another primary", || Some(cluster.leader(1)).filter(|id| *id != primary));
         assert_eq!(next, primary % 4 + 1, "members take turns");
         load.acknowledged(100);
-        cluster.node(primary).start();
-        cluster.node(primary).wait_until_up();
+        bring_up(cluster.node(primary));
     }
     load.acknowledged(100);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 /// Goal: the view change goes on when the next primary is silent, too. Method: seven members, so
@@ -38,18 +34,14 @@ fn primaries_that_die_are_replaced() {
 #[test]
 fn two_silent_primaries_in_a_row_are_passed_over() {
     let mut cluster = Cluster::pbft_of(7, &[1], "").start_steady();
-    let mut load = Load::new(&cluster, &[1], 2, PATIENCE);
-    load.start();
-    load.acknowledged(10);
+    let mut load = Load::new(&cluster, &[1], 2, PATIENCE).started(10);
     let primary = cluster.leader(1);
     let silent = [primary % 7 + 1, primary];
     silent.into_iter().for_each(|id| cluster.node(id).kill());
     cluster.leader(1);
     load.acknowledged(10);
     silent.into_iter().for_each(|id| cluster.node(id).start());
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 /// Goal: without a quorum nothing is acknowledged and nothing breaks; with one the group goes on.
@@ -57,9 +49,7 @@ fn two_silent_primaries_in_a_row_are_passed_over() {
 fn two_of_four_wait_for_a_third() {
     let mut cluster = Cluster::pbft(&[1], "");
     cluster.start_all();
-    let mut load = Load::new(&cluster, &[1], 4, PATIENCE);
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::new(&cluster, &[1], 4, PATIENCE).started(50);
     cluster.node(3).kill();
     cluster.node(4).kill();
     // Until node 1 has lost both connections, the reason may be a view change.
@@ -72,9 +62,7 @@ fn two_of_four_wait_for_a_third() {
     load.acknowledged(50);
     cluster.node(3).start();
     load.acknowledged(50);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 /// Goal: a member that was away for longer than the others' logs reach gets a state that a quorum
@@ -84,9 +72,7 @@ fn a_member_that_missed_more_than_the_logs_hold_gets_a_certified_state() {
     let small = "[limits]\nsnapshot_entries = 200\nsnapshot_keep_entries = 20";
     let mut cluster = Cluster::pbft(&[1], small);
     cluster.start_all();
-    let mut load = Load::new(&cluster, &[1], 8, PATIENCE);
-    load.start();
-    load.acknowledged(20);
+    let mut load = Load::new(&cluster, &[1], 8, PATIENCE).started(20);
     let away = cluster.follower(1);
     let had = cluster.nodes[away as usize - 1].group(1).unwrap()["last"].as_u64().unwrap();
     cluster.node(away).kill();
@@ -105,9 +91,7 @@ fn a_member_that_missed_more_than_the_logs_hold_gets_a_certified_state() {
     cluster.node(primary).kill();
     load.acknowledged(50);
     cluster.node(primary).start();
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
 }
 
 /// Goal: nobody starts half a group. Method: each mistake in one file, with exit code 2 and what to
@@ -164,12 +148,7 @@ fn what_cannot_work_is_refused_before_the_port_opens() {
 
 /// Four nodes on which group 1 uses Raft and group 2 PBFT.
 fn both_protocols() -> Cluster {
-    let mut cluster = Cluster::pbft(&[2], "");
-    let raft = "\n[[group]]\nid = 1\nmembers = [1, 2, 3, 4]\nconsensus_protocol = \"raft\"\n";
-    for node in &cluster.nodes {
-        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + raft).unwrap();
-    }
-    cluster.start_all();
+    let cluster = raft_beside_pbft(4, 4);
     for group in [1, 2] {
         cluster.leader(group);
     }
@@ -182,12 +161,8 @@ fn both_protocols() -> Cluster {
 fn each_protocol_serves_one_writer_beside_many_of_the_other() {
     for (quiet, busy) in [(1, 2), (2, 1)] {
         let cluster = both_protocols();
-        let mut loads = [(busy, 32), (quiet, 1)].map(|(group, writers)| {
-            let mut load = Load::new(&cluster, &[group], writers, PATIENCE);
-            load.start();
-            load.acknowledged(50);
-            load
-        });
+        let mut loads = [(busy, 32), (quiet, 1)]
+            .map(|(group, writers)| Load::new(&cluster, &[group], writers, PATIENCE).started(50));
         loads.iter_mut().for_each(Load::stop);
         loads.iter().for_each(|load| _ = load.check_all());
     }

@@ -2,19 +2,17 @@
 
 use crate::{
     admin,
-    cluster::{Cluster, roadstead, until},
+    cluster::{Cluster, until},
+    steps::{bring_up, client_of, edit, printed, run_at, scratch, wait_for_state},
     writers::Load,
 };
-use roadstead::client::{Client, ClientOptions};
 use serde_json::Value;
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 /// Runs a command against node 1 alone: its exit code, and all that it says.
 fn ask(cluster: &Cluster, line: &str) -> (i32, String) {
-    let options = ["--endpoints", cluster.endpoint(1), "--timeout", "30"];
-    let output = roadstead(&Vec::from_iter(line.split(' ').chain(options)));
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    (output.status.code().unwrap(), said)
+    let output = run_at(cluster, 1, &format!("{line} --timeout 30"));
+    (output.status.code().unwrap(), printed(&output))
 }
 
 #[track_caller]
@@ -35,8 +33,7 @@ fn nodes(zones: &[&str]) -> Cluster {
     let mut cluster = Cluster::new(&[], "");
     (3..zones.len()).for_each(|_| _ = cluster.add_node(""));
     for (node, zone) in cluster.nodes.iter().zip(zones).filter(|(_, zone)| !zone.is_empty()) {
-        let text = fs::read_to_string(node.config()).unwrap();
-        fs::write(node.config(), format!("zone = \"{zone}\"\n{text}")).unwrap();
+        edit(node, |text| format!("zone = \"{zone}\"\n{text}"));
     }
     let mut cluster = cluster.steady();
     (1..=3).for_each(|node| cluster.node(node).start());
@@ -46,8 +43,7 @@ fn nodes(zones: &[&str]) -> Cluster {
 }
 
 fn join(cluster: &mut Cluster, node: u32) {
-    cluster.node(node).start();
-    cluster.node(node).wait_until_up();
+    bring_up(cluster.node(node));
     does(cluster, &format!("node address {node} {}", cluster.endpoint(node)));
     cluster.wait_until_connected();
 }
@@ -82,12 +78,9 @@ fn grow_and_shrink(groups: usize) {
     let add = format!("group add 1..{groups} --replicas 3");
     assert!(does(&cluster, &add).contains(&format!("raft, 3 members each; {groups} added")));
     assert_even(&cluster, groups, 3);
-    let timeout = Duration::from_secs(30);
-    let client = Client::new(ClientOptions { timeout, ..ClientOptions::of([cluster.endpoint(1)]) });
+    let client = client_of(&[cluster.endpoint(1)], Duration::from_secs(30));
     let written = Vec::from_iter((1..=groups as i32).step_by(groups / 10));
-    let mut load = Load::through(&client, &written, written.len());
-    load.start();
-    load.acknowledged(50);
+    let mut load = Load::through(&client, &written, written.len()).started(50);
 
     // Or the controller would begin by itself.
     does(&cluster, "cluster pause");
@@ -196,9 +189,7 @@ fn a_client_of_one_endpoint_leaves_a_member_that_has_stopped() {
     let recover = "group recover 1 --lost 1,3 --yes";
     until("the recovery", || cluster.command(recover).0.then_some(()));
     cluster.node(1).start();
-    until("the old member to stop", || {
-        (cluster.node(1).group(1)?["state"] == "failed").then_some(())
-    });
+    wait_for_state(&cluster, 1, 1, "failed");
     assert!(does(&cluster, "kv get key --group 1").contains("value"));
 }
 
@@ -210,7 +201,7 @@ fn members_of(cluster: &Cluster, group: i32) -> Vec<Value> {
 fn one_endpoint_finds_a_group_that_it_lacks_and_names_who_does_not_answer() {
     let mut cluster = nodes(&[""; 3]);
     does(&cluster, "group add 2 --members 2,3 --consensus-protocol raft");
-    let backup = cluster.nodes[0].folder.join("backup").display().to_string();
+    let backup = scratch(&cluster, "backup");
     for (line, part) in [
         ("kv put key value --group 2", "OK"),
         ("kv get key --group 2", "value"),
@@ -229,7 +220,6 @@ fn one_endpoint_finds_a_group_that_it_lacks_and_names_who_does_not_answer() {
     refuses(&cluster, "log show --group 8", &format!("no response from {silent}"));
     refuses(&cluster, "status", &format!("! {silent}"));
     assert!(does(&cluster, "group list").contains("no response from node 3"));
-    let options = ["--endpoints", cluster.endpoint(1), "--timeout", "1"];
-    let output = roadstead(&[&["kv", "get", "key", "--group", "8"][..], &options].concat());
+    let output = run_at(&cluster, 1, "kv get key --group 8 --timeout 1");
     assert!(String::from_utf8_lossy(&output.stderr).contains(&silent), "{output:?}");
 }

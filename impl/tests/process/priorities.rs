@@ -3,8 +3,8 @@
 use crate::{
     admin,
     cluster::{Cluster, until},
+    steps::{bring_up, edit},
 };
-use std::fs;
 
 fn wait_for_leaders(cluster: &Cluster, leaders: [u32; 2]) {
     until("the preferred leaders", || {
@@ -15,13 +15,9 @@ fn wait_for_leaders(cluster: &Cluster, leaders: [u32; 2]) {
 #[test]
 fn leaders_follow_the_priorities_of_files_and_commands() {
     let mut cluster = Cluster::new(&[1, 2], "");
-    let mut edit = |node: u32, change: fn(String) -> String| {
-        let file = cluster.node(node).config();
-        fs::write(&file, change(fs::read_to_string(&file).unwrap())).unwrap();
-    };
-    edit(1, |text| format!("priority = 0\n{text}"));
-    edit(2, |text| format!("priority = 5\n{text}"));
-    edit(3, |text| text.replacen("[[group]]\n", "[[group]]\npriority = 9\n", 1));
+    edit(cluster.node(1), |text| format!("priority = 0\n{text}"));
+    edit(cluster.node(2), |text| format!("priority = 5\n{text}"));
+    edit(cluster.node(3), |text| text.replacen("[[group]]\n", "[[group]]\npriority = 9\n", 1));
     let mut cluster = cluster.start_steady();
     wait_for_leaders(&cluster, [3, 2]);
     let status = cluster.does("status");
@@ -39,8 +35,7 @@ fn leaders_follow_the_priorities_of_files_and_commands() {
     assert!(drained.contains("group 1: node 2 leads"), "{drained}");
 
     cluster.node(1).terminate();
-    cluster.node(1).start();
-    cluster.node(1).wait_until_up();
+    bring_up(cluster.node(1));
     let status = admin::get(cluster.endpoint(1), "/v1/status").unwrap();
     assert!(status["priority"] == 0 && status["group_priorities"].is_null(), "{status}");
     until("the next priority", || (cluster.leader(2) == 2).then_some(()));

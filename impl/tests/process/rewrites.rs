@@ -4,6 +4,7 @@ use crate::{
     admin,
     cluster::{Cluster, DEADLINE, until},
     small_disk::SmallDisks,
+    steps::client_of,
     writers::{Background, kv},
 };
 use roadstead::{
@@ -165,10 +166,8 @@ fn the_file_of_a_flush_that_filled_the_disk_does_not_prevent_a_start() {
 fn a_member_applies_only_what_fits(cluster: Cluster) {
     let mut site = Site::start(cluster).with_values();
     let id = site.cluster.nodes.len() as u32;
-    let neighbour = |endpoint: &str| {
-        kv(&Client::new(ClientOptions { timeout: DEADLINE, ..ClientOptions::of([endpoint]) }), 2)
-    };
-    let (neighbour, data) = (neighbour(site.cluster.endpoint(id)), site.cluster.node(id).data());
+    let neighbour = kv(&client_of(&[site.cluster.endpoint(id)], DEADLINE), 2);
+    let data = site.cluster.node(id).data();
     site.runtime.block_on(neighbour.put(PutRequest::new("k", "v"))).unwrap();
     site.cluster.node(id).terminate();
     site.kv = kv(&Client::new(ClientOptions::of([site.cluster.endpoint(1)])), 1);

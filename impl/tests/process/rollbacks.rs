@@ -4,6 +4,7 @@ use crate::{
     admin,
     cluster::{Cluster, until},
     copies::{copy_while_running, restore},
+    steps::{bring_up, wait_for_state},
 };
 use roadstead_spec::wire::STARTS_MAX;
 
@@ -16,7 +17,7 @@ fn term_of(cluster: &Cluster, node: usize) -> u64 {
 }
 
 fn wait_until_fenced(cluster: &Cluster) {
-    until("the fence", || (cluster.nodes[0].group(1)?["state"] == "recovering").then_some(()));
+    wait_for_state(cluster, 1, 1, "recovering");
 }
 
 /// All nodes are stopped, and only node 2 has the last write: node 3 was down, node 1 is restored.
@@ -43,8 +44,7 @@ fn rolled_back() -> (Cluster, u64) {
 fn a_restarted_peer_detects_a_rollback_after_many_restarts() {
     let (mut cluster, _) = rolled_back();
     for _ in 0..=STARTS_MAX {
-        cluster.node(1).start();
-        cluster.node(1).wait_until_up();
+        bring_up(cluster.node(1));
         cluster.node(1).kill();
     }
     cluster.node(2).start();
@@ -91,8 +91,7 @@ fn giving_up_a_committed_write_raises_an_alarm_until_it_is_cleared() {
     until("node 2 to be healthy", || admin::text(cluster.endpoint(2), "/health").ok());
     for is_raised in [true, false] {
         cluster.node(2).kill();
-        cluster.node(2).start();
-        cluster.node(2).wait_until_up();
+        bring_up(cluster.node(2));
         assert_eq!(has_alarm(&cluster), is_raised);
         assert_eq!(cluster.does("node clear-alarm 2").contains("cleared the set_aside"), is_raised);
         assert!(!has_alarm(&cluster));

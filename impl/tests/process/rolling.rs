@@ -1,7 +1,8 @@
 //! Rolling restarts: nodes are stopped and started one after the other, and no client notices.
 
 use crate::{
-    cluster::{Cluster, roadstead, until},
+    cluster::{Cluster, until},
+    steps::{bring_up, printed, run_at},
     writers::Load,
 };
 use roadstead_tools::timing_target;
@@ -17,15 +18,12 @@ const GAP_MAX: Duration = Duration::from_secs(1);
 fn a_rolling_restart_costs_no_write() {
     let mut cluster = Cluster::new(&[1, 2, 3], "").steady();
     cluster.start_all();
-    let mut load = Load::new(&cluster, &[1, 2, 3], 64, Duration::from_secs(20));
-    load.start();
-    load.acknowledged(200);
+    let mut load = Load::new(&cluster, &[1, 2, 3], 64, Duration::from_secs(20)).started(200);
     let gaps = load.watch_gaps();
     for id in [1, 2, 3] {
         cluster.node(id).terminate();
         load.acknowledged(200);
-        cluster.node(id).start();
-        cluster.node(id).wait_until_up();
+        bring_up(cluster.node(id));
         cluster.wait_for_leaders();
         cluster.wait_until_level();
     }
@@ -42,22 +40,20 @@ fn a_rolling_restart_costs_no_write() {
 #[test]
 fn a_group_is_led_by_whom_the_operator_names() {
     let cluster = Cluster::start(&[1], "");
-    let lead = |to: u32, endpoint: &str| {
-        let output =
-            roadstead(&["group", "lead", "1", "--to", &to.to_string(), "--endpoints", endpoint]);
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        (output.status.code(), text)
+    let lead = |to: u32, asked: u32| {
+        let output = run_at(&cluster, asked, &format!("group lead 1 --to {to}"));
+        (output.status.code(), printed(&output))
     };
     for to in [1, 2, 3] {
         let asked = cluster.follower(1);
         // Right after an election the leader may ask for a moment of patience.
         let done = until("the transfer to begin", || {
-            Some(lead(to, cluster.endpoint(asked))).filter(|(_, text)| !text.contains("try again"))
+            Some(lead(to, asked)).filter(|(_, text)| !text.contains("try again"))
         });
         assert_eq!(done, (Some(0), format!("group 1: node {to} leads\n")));
         assert_eq!(cluster.leader(1), to);
     }
-    let (code, text) = lead(9, cluster.endpoint(1));
+    let (code, text) = lead(9, 1);
     assert!(code == Some(1) && text.contains("node 9 cannot become leader"), "{text}");
 }
 
@@ -68,9 +64,8 @@ fn a_transfer_waits_for_the_successor_of_a_dead_leader() {
     cluster.wait_until_connected();
     let (dead, to) = (cluster.leader(1), cluster.follower(1));
     cluster.node(dead).kill();
-    let line = format!("group lead 1 --to {to} --endpoints {}", cluster.endpoint(to));
     let output = until("a follower that names a leader", || {
-        let output = roadstead(&Vec::from_iter(line.split(' ')));
+        let output = run_at(&cluster, to, &format!("group lead 1 --to {to}"));
         let said = String::from_utf8_lossy(&output.stderr);
         (!said.contains("try again")).then_some(output)
     });

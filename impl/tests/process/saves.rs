@@ -1,6 +1,9 @@
 //! Saving: what a backup knows about its cluster, and what a save survives.
 
-use crate::cluster::{Cluster, roadstead, until};
+use crate::{
+    cluster::{Cluster, roadstead, until},
+    steps::{edit, printed, scratch},
+};
 use roadstead::GroupId;
 use roadstead_backup::{Format, Source};
 use std::{
@@ -11,10 +14,6 @@ use std::{
 };
 
 const SCHEDULE: &str = "[backup]\nfolder = \"saved\"\ninterval_seconds = 1\nkeep = 1000\n";
-
-fn file(cluster: &Cluster, name: &str) -> String {
-    cluster.nodes[0].folder.join(name).display().to_string()
-}
 
 fn groups(source: &Source) -> Vec<i32> {
     source.parts.iter().map(|it| it.group).collect()
@@ -50,7 +49,7 @@ fn wait_for_backup(cluster: &Cluster, node: usize, is_wanted: impl Fn(&Source) -
 
 fn verify(files: &[&str]) -> Result<String, String> {
     let output = roadstead(&[&["backup", "verify"], files].concat());
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let text = printed(&output);
     if output.status.success() { Ok(text) } else { Err(text) }
 }
 
@@ -70,7 +69,7 @@ fn the_parts_of_single_nodes_say_what_they_lack_and_complete_each_other() {
 
     cluster.node(2).terminate();
     wait_for_backup(&cluster, 1, |it| it.gaps.concat().contains("node 2 did not"));
-    let second = file(&cluster, "second");
+    let second = scratch(&cluster, "second");
     let save = |node: usize| {
         format!("backup save {second} --data-dir {}", cluster.nodes[node - 1].data().display())
     };
@@ -85,8 +84,8 @@ fn the_parts_of_single_nodes_say_what_they_lack_and_complete_each_other() {
 fn with_a_catalog_one_node_saves_the_cluster_and_another_takes_over() {
     let mut cluster = Cluster::new(&[], "");
     for node in &cluster.nodes[1..] {
-        let shared = SCHEDULE.replace("saved", &file(&cluster, "saved"));
-        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + &shared).unwrap();
+        let shared = SCHEDULE.replace("saved", &scratch(&cluster, "saved"));
+        edit(node, |text| text + &shared);
     }
     cluster.start_without_tenant();
     add(&cluster, 1, "1");
@@ -106,7 +105,7 @@ fn with_a_catalog_one_node_saves_the_cluster_and_another_takes_over() {
     cluster.does("group add 3 --members 1 --consensus-protocol raft");
     wait_for_backup(&cluster, 1, |it| groups(it) == [1, 2, 3] && it.gaps.is_empty());
     until("the next one", || is_on_duty(&cluster, 3));
-    let save = format!("backup save {}", file(&cluster, "all"));
+    let save = format!("backup save {}", scratch(&cluster, "all"));
     until("a save that needs no --without-node", || cluster.command(&save).0.then_some(()));
 }
 
@@ -115,7 +114,7 @@ fn a_killed_save_keeps_the_old_file_and_a_lone_survivor_replaces_it() {
     let mut cluster = Cluster::start(&[2], "");
     add(&cluster, 1, "1");
     fill(&cluster, 1, 1);
-    let (good, part) = (file(&cluster, "all"), file(&cluster, "all.part"));
+    let (good, part) = (scratch(&cluster, "all"), scratch(&cluster, "all.part"));
     cluster.does(&format!("backup save {good}"));
     let before = fs::read(&good).unwrap();
     cluster.node(2).kill();
@@ -148,7 +147,7 @@ fn kv_save_survives_a_compaction_and_reports_a_full_target() {
     pipe.read_to_end(&mut bytes).unwrap();
     assert!(save.wait().unwrap().success());
 
-    let good = file(&cluster, "keys");
+    let good = scratch(&cluster, "keys");
     fs::write(&good, &bytes).unwrap();
     assert_eq!(Source::open(good.as_str(), true).unwrap().format, Format::Backup);
     assert_eq!(

@@ -8,10 +8,11 @@ use crate::{
     embedded::Embedded,
     links::Proxy,
     meter::{Latency, latency, peak_mib},
+    steps::client_of,
     writers::{Background, Load, kv},
 };
 use roadstead::{
-    client::{Client, ClientOptions, Consistency},
+    client::Consistency,
     config::Timers,
     service::kv::{PutRequest, RangeRequest},
 };
@@ -63,9 +64,7 @@ fn epochs(cluster: &Cluster) -> Vec<String> {
 #[ignore = "long tier"]
 fn clients_that_do_not_read_harm_nobody() {
     let mut cluster = Cluster::new(&[1, 2], "").start_steady();
-    let mut load = Load::new(&cluster, &[2], 2, PATIENCE);
-    load.start();
-    load.acknowledged(20);
+    let mut load = Load::new(&cluster, &[2], 2, PATIENCE).started(20);
     let leader = cluster.leader(1);
     let large = kv(&cluster.client(PATIENCE), 1);
     load.block_on(large.put(PutRequest::new("large", vec![b'x'; 1 << 20]))).unwrap();
@@ -77,8 +76,7 @@ fn clients_that_do_not_read_harm_nobody() {
     // Native: a gigabyte is asked for, and not a byte of it taken.
     let proxy = Proxy::before(cluster.endpoint(leader));
     // It does not give up before the node does.
-    let options = ClientOptions { timeout: DEADLINE, ..ClientOptions::of([proxy.address.clone()]) };
-    let silent = kv(&Client::new(options), 1);
+    let silent = kv(&client_of(&[&proxy.address], DEADLINE), 1);
     troubles.block_on(silent.range(RangeRequest::key("large"), Consistency::Stale)).unwrap();
     proxy.answers.cut(true);
     let asked: Vec<_> = (0..1_000)
@@ -119,18 +117,11 @@ fn a_follower_that_stalls_costs_no_memory() {
     let small = "[limits]\npeer_queue_bytes = 9000000\nlog_cache_bytes = 4000000\n\
                  snapshot_entries = 2000\n";
     let mut cluster = Cluster::new(&[1, 2], small).start_steady();
-    let mut load = Load::new(&cluster, &[2], 2, PATIENCE);
-    load.start();
-    load.acknowledged(20);
+    let mut load = Load::new(&cluster, &[2], 2, PATIENCE).started(20);
     let leaders = [cluster.leader(1), cluster.leader(2)];
     let still = [1, 2, 3].into_iter().find(|id| !leaders.contains(id)).unwrap();
     // Clients of the node that stalls wait for it, as they must; these are the others'.
-    let clients = leaders.map(|id| {
-        Client::new(ClientOptions {
-            timeout: PATIENCE,
-            ..ClientOptions::of([cluster.endpoint(id)])
-        })
-    });
+    let clients = leaders.map(|id| client_of(&[cluster.endpoint(id)], PATIENCE));
     let (large, probe, troubles) = (kv(&clients[0], 1), kv(&clients[1], 2), Background::start());
     let before = latency(&load, &probe, PROBES);
     cluster.node(still).process().signal(Signal::STOP);
@@ -191,14 +182,11 @@ fn writes_go_on_beside_a_follower_with_a_slow_disk() {
 fn a_flooded_group_harms_no_other() {
     let small = "[limits]\ngroup_writes = 64\n";
     let mut cluster = Cluster::new(&[1, 2], small).start_steady();
-    let mut load = Load::new(&cluster, &[2], 2, PATIENCE);
-    load.start();
-    load.acknowledged(20);
+    let mut load = Load::new(&cluster, &[2], 2, PATIENCE).started(20);
     let leaders = [cluster.leader(1), cluster.leader(2)];
     let asked = [1, 2, 3].into_iter().find(|id| !leaders.contains(id)).unwrap();
-    let options =
-        ClientOptions { timeout: PATIENCE, ..ClientOptions::of([cluster.endpoint(asked)]) };
-    let [flood, probe] = [1, 2].map(|group| kv(&Client::new(options.clone()), group));
+    let [flood, probe] =
+        [1, 2].map(|group| kv(&client_of(&[cluster.endpoint(asked)], PATIENCE), group));
     let (before, epochs_before) = (latency(&load, &probe, PROBES), epochs(&cluster));
     let troubles = Background::start();
     let over = Arc::new(AtomicBool::new(false));

@@ -97,9 +97,7 @@ fn a_transfer_survives_kill_9_of_the_receiver_and_of_the_sender() {
     load.acknowledged(20);
     cluster.node(sender).start();
     load.acknowledged(20);
-    load.stop();
-    cluster.wait_until_level();
-    load.check_all();
+    load.finish(&cluster);
     let kv = kv(&cluster.client(Duration::from_secs(20)), 1);
     for id in [1, 2, 3].into_iter().filter(|id| *id != away) {
         cluster.node(id).kill();

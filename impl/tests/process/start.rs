@@ -1,7 +1,10 @@
 //! Starts that must be refused: the exit code says who must act, and the log says how. Nothing is
 //! begun, and nobody else is disturbed.
 
-use crate::cluster::{Cluster, until};
+use crate::{
+    cluster::{Cluster, until},
+    steps::{bring_up, edit},
+};
 use std::{fs, net::TcpListener};
 
 /// What an operator gets wrong in a configuration: the change, and the words that he needs.
@@ -53,8 +56,7 @@ fn a_port_in_use_ends_with_1_and_the_groups_are_not_half_started() {
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("ERROR") && log.contains(&node.endpoint), "{log}");
     drop(taken);
-    node.start();
-    node.wait_until_up();
+    bring_up(node);
 }
 
 #[test]
@@ -117,12 +119,9 @@ fn a_folder_of_another_node_or_cluster_ends_with_2_and_one_in_use_with_1() {
 #[test]
 fn a_node_of_another_cluster_is_refused_and_says_so_in_its_status() {
     let mut cluster = Cluster::new(&[1], "");
-    let node = cluster.node(3);
-    let good = fs::read_to_string(node.config()).unwrap();
-    fs::write(node.config(), good.replace("\"faults\"", "\"another\"")).unwrap();
+    edit(cluster.node(3), |text| text.replace("\"faults\"", "\"another\""));
     for id in [1, 2, 3] {
-        cluster.node(id).start();
-        cluster.node(id).wait_until_up();
+        bring_up(cluster.node(id));
     }
     for (id, other) in [(1, 3), (2, 3), (3, 1)] {
         let peer = until("the refusal", || {

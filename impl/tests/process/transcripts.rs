@@ -1,6 +1,9 @@
 //! The transcripts under docs/operate are what the commands say.
 
-use crate::cluster::{Cluster, until};
+use crate::{
+    cluster::{Cluster, until},
+    steps::bring_up,
+};
 
 const DEPLOY: &str = include_str!("../../../docs/operate/deploy.md");
 const MEMBERS: &str = include_str!("../../../docs/operate/members.md");
@@ -49,8 +52,7 @@ fn happen(cluster: &mut Cluster, comment: &str) {
             cluster.node(3).kill();
             cluster.wait_for_leaders();
             let id = cluster.add_node("");
-            cluster.node(id).start();
-            cluster.node(id).wait_until_up();
+            bring_up(cluster.node(id));
         }
         "# node 2 gets SIGTERM, and is started again" => {
             cluster.node(2).terminate();

@@ -161,6 +161,13 @@ impl Load {
         }
     }
 
+    /// Begins the first phase, and waits until this many writes are acknowledged.
+    pub(crate) fn started(mut self, writes: u64) -> Self {
+        self.start();
+        self.acknowledged(writes);
+        self
+    }
+
     /// Runs something of the test's own beside the writers.
     pub(crate) fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
         self.runtime.block_on(future)
@@ -204,6 +211,13 @@ impl Load {
             self.reads += reads;
             self.longest = self.longest.max(longest);
         }
+    }
+
+    /// Ends the phase, waits until all nodes have caught up, and judges everything.
+    pub(crate) fn finish(&mut self, cluster: &Cluster) -> Figures {
+        self.stop();
+        cluster.wait_until_level();
+        self.check_all()
     }
 
     /// Judges the newest phase.
