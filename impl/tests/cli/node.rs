@@ -54,8 +54,10 @@ fn stdout(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-fn terminate(child: &Child) {
+/// SIGTERM, and the orderly end awaited.
+fn terminate(child: &mut Child) {
     assert!(Command::new("kill").arg(child.id().to_string()).status().unwrap().success());
+    assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
 fn log(mut child: Child) -> String {
@@ -70,8 +72,7 @@ fn a_node_keeps_what_it_acknowledged_over_orderly_stops_and_kills() {
     let mut child = node.start(&[]);
     assert_eq!(stdout(&node.kv(&["put", "hello", "world"])), "OK\n");
     assert_eq!(stdout(&node.kv(&["get", "hello"])), "hello\nworld\n");
-    terminate(&child);
-    assert_eq!(child.wait().unwrap().code(), Some(0));
+    terminate(&mut child);
     let log = log(child);
     assert!(
         log.contains(&format!("listening on {}", node.endpoint)) && log.contains("stopping"),
@@ -92,8 +93,7 @@ fn a_node_keeps_what_it_acknowledged_over_orderly_stops_and_kills() {
     assert_eq!((&range["kvs"][0]["version"], &range["count"]), (&2.into(), &1.into()), "{range}");
     assert_eq!(stdout(&node.kv(&["del", "h", "--prefix"])), "1\n");
     assert_eq!(stdout(&node.kv(&["get", "hello"])), "");
-    terminate(&child);
-    assert_eq!(child.wait().unwrap().code(), Some(0));
+    terminate(&mut child);
     let data = node.config.with_file_name("data");
     assert!(stdout(&roadstead(&["check", data.to_str().unwrap()])).ends_with("sound\n"));
 }
@@ -110,8 +110,7 @@ fn keys_are_looked_for_in_the_default_group() {
     assert_eq!(stdout(&node.kv(&["range", "--group", "2"])), "/orders/7\nshoes\n");
     assert_eq!(stdout(&node.kv(&["range", "--group", "1"])), "hello\nworld\n");
     assert_eq!(stdout(&node.kv(&["get", "/orders/", "--prefix"])), "/orders/7\nshoes\n");
-    terminate(&child);
-    assert_eq!(child.wait().unwrap().code(), Some(0));
+    terminate(&mut child);
 }
 
 #[test]
@@ -231,8 +230,7 @@ fn pools_have_as_many_threads_as_the_file_allows() {
         for pool in ["clients\n", "machines\n"] {
             assert_eq!(names.iter().filter(|name| *name == pool).count(), threads, "{pool}");
         }
-        terminate(&child);
-        assert!(child.wait().unwrap().success());
+        terminate(&mut child);
         drop(connections);
     }
 }
@@ -256,7 +254,7 @@ fn a_kill_under_heavy_load_loses_nothing_acknowledged() {
     let mut child = node.start(&[]);
     let range = node.kv(&["range", "--json"]);
     let stored = node.kv(&["get", "key", "--value-only"]);
-    terminate(&child);
+    child.kill().unwrap();
     child.wait().unwrap();
     let range: serde_json::Value = serde_json::from_str(&stdout(&range)).unwrap();
     assert_eq!(range["kvs"][0]["version"], 12);
@@ -270,8 +268,7 @@ fn the_log_has_the_cause_that_only_the_database_knows() {
     let node = node(GROUP);
     let mut child = node.start(&[]);
     assert_eq!(stdout(&node.kv(&["put", "hello", "world"])), "OK\n");
-    terminate(&child);
-    child.wait().unwrap();
+    terminate(&mut child);
     assert!(!log(child).contains("database:"), "a database that works says nothing");
     fs::write(node.config.with_file_name("data/state/fjall/keyspaces/1/tables/stray"), "").unwrap();
     let (_, log) = node.refused(&[]);

@@ -3,14 +3,10 @@
 use super::*;
 use serde_json::json;
 
-fn call(member: &Member, path: &str, request: &Value) -> Value {
-    until(path, || admin::send(&member.client, "POST", &format!("/v3/{path}"), request).ok())
-}
-
 /// Returns its id.
 fn add(at: &Member, new: &Member, is_learner: bool) -> Value {
     let request = json!({ "peerURLs": [format!("http://{}", new.peer)], "isLearner": is_learner });
-    call(at, "cluster/member/add", &request)["member"]["ID"].take()
+    at.call("cluster/member/add", &request)["member"]["ID"].take()
 }
 
 /// Waits until there is one catalog, with these voters, and `status` has nothing to say.
@@ -24,7 +20,7 @@ fn assert_settles(at: &Member, voters: &Value) {
         let mentions_it = status["notices"].to_string().contains("roadstead cluster");
         (catalog["members"] == *voters && status["health"] == "ok" && !mentions_it).then_some(())
     });
-    call(at, "kv/put", &json!({ "key": "YQ==" }));
+    at.call("kv/put", &json!({ "key": "YQ==" }));
     let log = fs::read_to_string(at.data.with_extension("log")).unwrap();
     let mut warnings = log.lines().filter(|it| it.contains("WARN") || it.contains("ERROR"));
     assert_eq!(warnings.find(|it| it.contains("catalog")), None);
@@ -34,20 +30,19 @@ const EXISTING: &str = "--initial-cluster-state existing";
 
 #[test]
 fn one_member_grows_to_three_and_shrinks_to_another_one() {
-    let dir = TempDir::new().unwrap();
-    let [a, b, c] = ["a", "b", "c"].map(|name| Member::new(dir.path(), name));
+    let (_dir, [a, b, c]) = Member::several(["a", "b", "c"]);
     let first = a.start(ours(), &[&a], "");
     assert_settles(&a, &json!([1]));
     let id = add(&a, &b, true);
     let second = b.start(ours(), &[&a, &b], EXISTING);
-    call(&a, "cluster/member/promote", &json!({ "ID": id }));
+    a.call("cluster/member/promote", &json!({ "ID": id }));
     add(&a, &c, false);
     let _third = c.start(ours(), &[&a, &b, &c], EXISTING);
     assert_settles(&c, &json!([1, 2, 3]));
 
     // Each is stopped at once, so the catalog may not have left it.
     for (id, running) in [(1, first), (2, second)] {
-        call(&c, "cluster/member/remove", &json!({ "ID": id }));
+        c.call("cluster/member/remove", &json!({ "ID": id }));
         drop(running);
     }
     assert_settles(&c, &json!([3]));
@@ -55,8 +50,7 @@ fn one_member_grows_to_three_and_shrinks_to_another_one() {
 
 #[test]
 fn a_catalog_whose_quorum_was_removed_is_rebuilt() {
-    let dir = TempDir::new().unwrap();
-    let [a, b] = ["a", "b"].map(|name| Member::new(dir.path(), name));
+    let (_dir, [a, b]) = Member::several(["a", "b"]);
     let first = a.start(ours(), &[&a], "");
     add(&a, &b, false);
     let _second = b.start(ours(), &[&a, &b], EXISTING);
@@ -64,7 +58,7 @@ fn a_catalog_whose_quorum_was_removed_is_rebuilt() {
     // Otherwise the catalog might leave the member in time.
     let cluster = |verb| roadstead(&["cluster", verb, "--endpoints", &b.client]).status.success();
     assert!(cluster("pause"));
-    call(&b, "cluster/member/remove", &json!({ "ID": 1 }));
+    b.call("cluster/member/remove", &json!({ "ID": 1 }));
     drop(first);
     until("the rebuilt catalog", || cluster("resume").then_some(()));
     assert_settles(&b, &json!([2]));
@@ -72,14 +66,13 @@ fn a_catalog_whose_quorum_was_removed_is_rebuilt() {
 
 #[test]
 fn a_founder_that_never_starts_can_be_removed() {
-    let dir = TempDir::new().unwrap();
-    let [a, b, c] = ["a", "b", "c"].map(|name| Member::new(dir.path(), name));
+    let (_dir, [a, b, c]) = Member::several(["a", "b", "c"]);
     let _running = [&a, &b].map(|it| it.start(ours(), &[&a, &b, &c], ""));
-    let listed = call(&a, "cluster/member/list", &json!({}));
+    let listed = a.call("cluster/member/list", &json!({}));
     let mut voters = Vec::new();
     for member in listed["members"].as_array().unwrap() {
         if member["peerURLs"][0] == format!("http://{}", c.peer) {
-            call(&a, "cluster/member/remove", &json!({ "ID": member["ID"] }));
+            a.call("cluster/member/remove", &json!({ "ID": member["ID"] }));
         } else {
             voters.push(member["ID"].as_str().unwrap().parse::<u32>().unwrap());
         }
@@ -89,8 +82,7 @@ fn a_founder_that_never_starts_can_be_removed() {
 
 #[test]
 fn a_survivor_of_force_new_cluster_takes_the_catalog_along() {
-    let dir = TempDir::new().unwrap();
-    let [a, b, c] = ["a", "b", "c"].map(|name| Member::new(dir.path(), name));
+    let (_dir, [a, b, c]) = Member::several(["a", "b", "c"]);
     let first = a.start(ours(), &[&a], "");
     add(&a, &b, false);
     let second = b.start(ours(), &[&a, &b], EXISTING);

@@ -41,11 +41,21 @@ impl Member {
         }
     }
 
+    /// Members in a new directory.
+    fn several<const N: usize>(names: [&str; N]) -> (TempDir, [Self; N]) {
+        let dir = TempDir::new().unwrap();
+        let members = names.map(|name| Self::new(dir.path(), name));
+        (dir, members)
+    }
+
+    /// Repeats a call of the JSON gateway until it succeeds.
+    fn call(&self, path: &str, body: &Value) -> Value {
+        until(path, || admin::send(&self.client, "POST", &format!("/v3/{path}"), body).ok())
+    }
+
     fn flags(&self, cluster: &[&Self], more: &str) -> Vec<String> {
         let Self { name, data, peer, client } = self;
-        let cluster =
-            Vec::from_iter(cluster.iter().map(|it| format!("{}=http://{}", it.name, it.peer)))
-                .join(",");
+        let cluster = initial_cluster(cluster);
         let flags = format!(
             "--name {name} --data-dir {} --listen-peer-urls http://{peer} \
              --initial-advertise-peer-urls http://{peer} --listen-client-urls http://{client} \
@@ -59,6 +69,10 @@ impl Member {
         let log = File::create(self.data.with_extension("log")).unwrap();
         Process(program.args(self.flags(cluster, more)).stderr(log).spawn().unwrap())
     }
+}
+
+fn initial_cluster(members: &[&Member]) -> String {
+    Vec::from_iter(members.iter().map(|it| format!("{}=http://{}", it.name, it.peer))).join(",")
 }
 
 fn ours() -> Command {
@@ -198,8 +212,7 @@ fn a_snapshot_of_etcd_moves_in_whole() {
 #[ignore = "needs etcd"]
 fn members_join_and_keep_their_addresses_apart_as_in_etcd() {
     require(Tool::Etcd);
-    let dir = TempDir::new().unwrap();
-    let [a, b] = ["a", "b"].map(|name| Member::new(dir.path(), name));
+    let (_dir, [a, b]) = Member::several(["a", "b"]);
     let quota = "--quota-backend-bytes 50000";
     let _a = a.start(ours(), &[&a], quota);
     does(&a.client, "put key value");
@@ -273,8 +286,7 @@ fn etcd_refuses_our_data_directory() {
 #[ignore = "needs etcd"]
 fn an_import_asks_for_the_members_if_the_snapshot_is_in_doubt() {
     require(Tool::Etcd);
-    let dir = TempDir::new().unwrap();
-    let [a, b] = ["a", "b"].map(|name| Member::new(dir.path(), name));
+    let (dir, [a, b]) = Member::several(["a", "b"]);
     let file = dir.path().join("snapshot.db").display().to_string();
     let etcd = a.start(roadstead_tools::etcd(), &[&a], "");
     does(&a.client, "put key value");

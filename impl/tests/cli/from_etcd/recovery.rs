@@ -2,16 +2,11 @@
 
 use super::*;
 
-fn initial_cluster(members: &[&Member]) -> String {
-    Vec::from_iter(members.iter().map(|it| format!("{}=http://{}", it.name, it.peer))).join(",")
-}
-
 #[test]
 #[ignore = "needs etcd"]
 fn a_quorum_starts_on_directories_that_etcd_has_restored() {
     require(Tool::Etcd);
-    let dir = TempDir::new().unwrap();
-    let [old, a, b, c] = ["old", "a", "b", "c"].map(|name| Member::new(dir.path(), name));
+    let (_dir, [old, a, b, c]) = Member::several(["old", "a", "b", "c"]);
     let (file, wanted) = snapshot(&old);
     let restore = |Member { name, data, peer, .. }: &Member, all: &[&Member]| {
         let line = format!(
@@ -55,8 +50,7 @@ fn a_quorum_starts_on_directories_that_etcd_has_restored() {
 #[ignore = "needs etcd"]
 fn a_survivor_is_forced_into_a_new_cluster_that_can_grow() {
     require(Tool::Etcd);
-    let dir = TempDir::new().unwrap();
-    let [a, b] = ["a", "b"].map(|name| Member::new(dir.path(), name));
+    let (_dir, [a, b]) = Member::several(["a", "b"]);
     let both = [&a, &b].map(|it| it.start(ours(), &[&a, &b], ""));
     does(&a.client, "put key value");
     drop(both);

@@ -4,7 +4,6 @@ use super::{Member, ROOT, does, etcdctl, ours, seen, snapshot};
 use roadstead_harness::cluster::roadstead;
 use roadstead_tools::{Tool, etcd, require, restore_for_etcd};
 use std::path::Path;
-use tempfile::TempDir;
 
 fn succeeds(line: &str) {
     let ended = roadstead(&Vec::from_iter(line.split(' ')));
@@ -15,8 +14,7 @@ fn succeeds(line: &str) {
 #[ignore = "needs etcd"]
 fn a_lone_survivor_with_users_moves_back_to_etcd() {
     require(Tool::Etcd);
-    let dir = TempDir::new().unwrap();
-    let [old, a, b, new] = ["old", "a", "b", "new"].map(|name| Member::new(dir.path(), name));
+    let (_dir, [old, a, b, new]) = Member::several(["old", "a", "b", "new"]);
     let (file, wanted) = snapshot(&old);
     let cluster = format!("--initial-cluster a=http://{},b=http://{}", a.peer, b.peer);
     let [_survivor, lost] = [&a, &b].map(|it| {
