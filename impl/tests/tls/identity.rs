@@ -14,19 +14,12 @@ use roadstead_net::{
     tls::NodeTls,
 };
 use roadstead_spec::wire::{Lane, MessageType, Version};
-use roadstead_tools::free_address;
 use std::net::SocketAddr;
 
 /// Options of nodes 1 and 2 that know each other's address, with or without TLS.
 pub(crate) fn pair(first: Option<NodeTls>, second: Option<NodeTls>) -> (PortOptions, PortOptions) {
-    let (one, two) = (free_address(), free_address());
-    let of = |node, listen, other, address, tls| PortOptions {
-        listen,
-        peers: vec![peer(other, address)],
-        tls,
-        ..options(node)
-    };
-    (of(1, one, 2, two, first), of(2, two, 1, one, second))
+    let (one, two) = crate::support::pair();
+    (PortOptions { tls: first, ..one }, PortOptions { tls: second, ..two })
 }
 
 /// Sends frames of all sizes one way; they arrive whole and in order.

@@ -1,13 +1,13 @@
 //! Every type of frame, from somebody who is no peer.
 
 use super::{Site, rows};
-use crate::support::{CLUSTER, Hand, frame};
+use crate::support::{CLUSTER, Hand, frame, legacy};
 use roadstead::{
     GroupId, NodeId,
     tls::{Demands, Protection},
 };
 use roadstead_spec::wire::{
-    ClusterId, Direction, Header, LegacyRequest, MessageType, WireError,
+    ClusterId, Direction, Header, MessageType,
     body::{ClientRequest, ClientResponse, Consistency, Operation},
     negotiation::Caller,
 };
@@ -27,23 +27,6 @@ pub(super) async fn log_in(address: SocketAddr, bytes: &[u8]) -> String {
     let answer = hand.frame().await;
     let Header::Extended(header) = answer.header else { panic!("{answer:?}") };
     format!("{:?}", ClientResponse::decode(&header, &answer.body).unwrap())
-}
-
-pub(super) fn legacy(message_type: MessageType, src: i32) -> Vec<u8> {
-    let (term, last_log_term, last_log_index, commit_index, flags) = (1, 0, 0, 0, 0);
-    let header = LegacyRequest {
-        message_type,
-        src,
-        dst: 1,
-        term,
-        last_log_term,
-        last_log_index,
-        commit_index,
-        flags,
-    };
-    let mut out = Vec::new();
-    header.encode(&mut out, |_| Ok::<_, WireError>(())).unwrap();
-    out
 }
 
 impl Site {
@@ -88,7 +71,7 @@ async fn clients_send_only_what_their_rows_allow() {
         for (src, reason, taken) in
             [(0, "out_of_place", &mut of_clients), (7, "unknown_peer", &mut of_non_peers)]
         {
-            if !site.closes(Hand::connect(site.address).await, &legacy(it, src), reason).await {
+            if !site.closes(Hand::connect(site.address).await, &legacy(it, src, 1), reason).await {
                 taken.push(it);
             }
         }
@@ -104,7 +87,7 @@ async fn clients_send_only_what_their_rows_allow() {
     let site = Site::start(Some(demands), |it| it.peers = [(NodeId(2), address)].into()).await;
     for it in requests.filter(|it| *it != MessageType::Ping) {
         let mut hand = Hand::connect(site.address).await;
-        hand.send(&legacy(it, 2)).await;
+        hand.send(&legacy(it, 2, 1)).await;
         assert_eq!(hand.end().await, [0x15, 3, 3, 0, 2, 2, 40], "{it}: an alert, and no answer");
     }
 }

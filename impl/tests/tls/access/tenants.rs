@@ -332,7 +332,7 @@ async fn tenants_send_no_frames() {
     let all = MessageType::ALL.iter().copied();
     let requests = all.clone().filter(|it| it.is_legacy() && it.direction() == Direction::Request);
     // The negotiation of version 1 is one of these.
-    let legacy = Vec::from_iter(requests.map(|it| super::frames::legacy(it, 0)));
+    let legacy = Vec::from_iter(requests.map(|it| crate::support::legacy(it, 0, 1)));
     let count = legacy.len() as u64;
     let extended = all.filter(|it| it.is_extended()).map(|it| frame(it, 0, 1, 1, b"x").to_vec());
     for bytes in legacy.into_iter().chain(extended) {

@@ -1,11 +1,12 @@
 //! What a port does with bytes that are no frames, or not from whom they say.
 
-use crate::support::{Hand, Node, frame, index_of, local, options, peer, request, run, store_of};
+use crate::support::{
+    Hand, Node, frame, index_of, knowing_node_2, legacy, local, options, request, run, store_of,
+};
 use roadstead_net::port::{PortEvent, Via};
 use roadstead_spec::NodeId;
 use roadstead_spec::wire::negotiation::{Link, Policy, Refusal, RefusalCode};
-use roadstead_spec::wire::{ClusterId, LegacyRequest, MessageType, StoreId, Version, WireError};
-use std::net::SocketAddr;
+use roadstead_spec::wire::{ClusterId, MessageType, StoreId, Version};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
@@ -159,11 +160,8 @@ fn refusals_reach_both_ends() {
     ];
     for (what, code, target) in cases {
         run(async {
-            let mut options = options(1);
-            // Nobody listens there: only the accepting side matters here.
-            let mut two = peer(2, SocketAddr::from(([127, 0, 0, 1], 9)));
-            two.store = Some(store_of(2));
-            options.peers.push(two);
+            let mut options = knowing_node_2();
+            options.peers[0].store = Some(store_of(2));
             let node = Node::start(options);
             let mut dialer = local(2);
             match what {
@@ -186,9 +184,7 @@ fn refusals_reach_both_ends() {
 #[test]
 fn a_second_data_folder_under_one_id_is_refused() {
     run(async {
-        let mut options = options(1);
-        options.peers.push(peer(2, SocketAddr::from(([127, 0, 0, 1], 9))));
-        let mut node = Node::start(options);
+        let mut node = Node::start(knowing_node_2());
         let (_first, outcome) = Hand::node(node.address(), local(2), 1).await;
         assert!(matches!(outcome, Ok(Link::Node(_))), "{outcome:?}");
         match node.next().await {
@@ -226,9 +222,7 @@ fn a_peers_frames_name_the_peer_and_this_node() {
         (2, 0, "wrong_destination"),
     ] {
         run(async {
-            let mut options = options(1);
-            options.peers.push(peer(2, SocketAddr::from(([127, 0, 0, 1], 9))));
-            let mut node = Node::start(options);
+            let mut node = Node::start(knowing_node_2());
             let (mut hand, _) = Hand::node(node.address(), local(2), 1).await;
             hand.send(&frame(MessageType::AppendEntries, 2, 1, 5, b"body")).await;
             let (from, _, frames) = node.peer_frames().await;
@@ -251,11 +245,9 @@ fn legacy_frames_must_come_from_a_peer() {
         (2, 5, "wrong_destination"),
     ] {
         run(async {
-            let mut options = options(1);
-            options.peers.push(peer(2, SocketAddr::from(([127, 0, 0, 1], 9))));
-            let node = Node::start(options);
+            let node = Node::start(knowing_node_2());
             let mut hand = Hand::connect(node.address()).await;
-            hand.send(&legacy_vote(src, dst)).await;
+            hand.send(&legacy(MessageType::RequestVote, src, dst)).await;
             hand.end().await;
             node.closed(label, 1).await;
         });
@@ -265,32 +257,14 @@ fn legacy_frames_must_come_from_a_peer() {
 #[test]
 fn a_node_that_insists_on_the_extended_header_refuses_legacy_frames() {
     run(async {
-        let mut options = options(1);
+        let mut options = knowing_node_2();
         options.local.policy = Policy::Extended;
-        options.peers.push(peer(2, SocketAddr::from(([127, 0, 0, 1], 9))));
         let node = Node::start(options);
         let mut hand = Hand::connect(node.address()).await;
-        hand.send(&legacy_vote(2, 1)).await;
+        hand.send(&legacy(MessageType::RequestVote, 2, 1)).await;
         hand.end().await;
         node.closed("refused", 1).await;
     });
-}
-
-fn legacy_vote(src: i32, dst: i32) -> Vec<u8> {
-    let message_type = MessageType::RequestVote;
-    let header = LegacyRequest {
-        message_type,
-        src,
-        dst,
-        term: 1,
-        last_log_term: 0,
-        last_log_index: 0,
-        commit_index: 0,
-        flags: 0,
-    };
-    let mut out = Vec::new();
-    header.encode(&mut out, |_| Ok::<_, WireError>(())).expect("a frame");
-    out
 }
 
 /// Goal: beside another group that is busy, large requests of many clients are not all read, and

@@ -3,7 +3,9 @@
 
 use roadstead_tools::free_address;
 
-use crate::support::{Hand, Node, frame, local, options, peer, run, store_of};
+use crate::support::{
+    Hand, Node, frame, knowing_node_2, local, options, pair, peer, run, store_of,
+};
 use bytes::Bytes;
 use roadstead_net::port::{
     CloseReason, LinkState, NotSent, Outlets, Port, PortEvent, PortOptions, Via,
@@ -17,17 +19,6 @@ use roadstead_spec::wire::{
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
-
-/// Options of nodes 1 and 2 that know each other's address.
-fn pair() -> (PortOptions, PortOptions) {
-    let (first, second) = (free_address(), free_address());
-    let of = |node, listen, other, address| PortOptions {
-        listen,
-        peers: vec![peer(other, address)],
-        ..options(node)
-    };
-    (of(1, first, 2, second), of(2, second, 1, first))
-}
 
 fn append(from: u32, to: u32, index: u64, body: &[u8]) -> Bytes {
     frame(MessageType::AppendEntries, from, to, index, body).into()
@@ -413,9 +404,7 @@ fn bulk_data_that_nobody_takes_holds_up_nothing_else() {
 #[test]
 fn a_newer_connection_replaces_the_older() {
     run(async {
-        let mut options = options(1);
-        options.peers.push(peer(2, free_address()));
-        let mut node = Node::start(options);
+        let mut node = Node::start(knowing_node_2());
         let (older, _) = Hand::node(node.address(), local(2), 1).await;
         let (mut newer, _) = Hand::node(node.address(), local(2), 1).await;
         assert_eq!(older.end().await, b"");

@@ -1,14 +1,20 @@
 //! One listener for everything: what the first byte decides, and what is done about too much of it.
 
-use crate::support::{Hand, Node, frame, index_of, local, options, peer, request, run};
+use crate::support::{Hand, Node, frame, index_of, knowing_node_2, local, options, request, run};
 use bytes::Bytes;
-use roadstead_net::port::{BindError, ConnectionCounts, NotSent, Port, PortEvent};
+use roadstead_net::port::{BindError, ConnId, ConnectionCounts, NotSent, Port, PortEvent};
 use roadstead_spec::NodeId;
 use roadstead_spec::wire::{FEATURE_PIECES, MessageType, RPC_REQ_HEADER_EXT_SIZE};
-use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
+
+/// A client whose request has reached the node.
+async fn asking(node: &mut Node) -> (Hand, ConnId) {
+    let mut hand = Hand::client(node.address()).await;
+    hand.send(&request(1, b"")).await;
+    (hand, node.client_frames().await.0)
+}
 
 /// Bytes of another protocol are closed by name, without an answer that the other end could
 /// misread.
@@ -100,9 +106,8 @@ fn a_port_in_use_is_an_error_that_names_it() {
 #[test]
 fn too_many_clients_are_closed_and_peers_get_in() {
     run(async {
-        let mut options = options(1);
+        let mut options = knowing_node_2();
         options.limits.connections_max = 4;
-        options.peers.push(peer(2, SocketAddr::from(([127, 0, 0, 1], 9))));
         let node = Node::start(options);
         let mut clients = Vec::new();
         for _ in 0..3 {
@@ -124,10 +129,9 @@ fn too_many_clients_are_closed_and_peers_get_in() {
 #[test]
 fn connections_that_say_nothing_give_way_to_a_peer() {
     run(async {
-        let mut options = options(1);
+        let mut options = knowing_node_2();
         options.limits.connections_max = 4;
         options.timers.handshake = Duration::from_secs(600);
-        options.peers.push(peer(2, SocketAddr::from(([127, 0, 0, 1], 9))));
         let node = Node::start(options);
         let _client = Hand::client(node.address()).await;
         let mut silent = Vec::new();
@@ -200,9 +204,7 @@ fn a_client_that_does_not_read_is_closed() {
         let mut options = options(1);
         options.limits.client_queue_bytes = 1 << 20;
         let mut node = Node::start(options);
-        let mut hand = Hand::client(node.address()).await;
-        hand.send(&request(1, b"")).await;
-        let (conn, _) = node.client_frames().await;
+        let (_hand, conn) = asking(&mut node).await;
         let answer = Bytes::from(frame(MessageType::ClientResponse, 1, 0, 1, &vec![0; BUFFER]));
         let mut taken = 0;
         let refusal = loop {
@@ -254,9 +256,7 @@ fn a_small_answer_overtakes_a_large_one() {
 fn a_full_inbox_stops_the_reader() {
     const EVENTS_MAX: usize = 2;
     run(async {
-        let mut options = options(1);
-        options.peers.push(peer(2, SocketAddr::from(([127, 0, 0, 1], 9))));
-        let mut node = Node::start_with(options, EVENTS_MAX);
+        let mut node = Node::start_with(knowing_node_2(), EVENTS_MAX);
         let (mut hand, _) = Hand::node(node.address(), local(2), 1).await;
         let one = frame(MessageType::AppendEntries, 2, 1, 0, &[0; 100 << 10]);
         let total = 300;
@@ -294,9 +294,7 @@ fn a_full_inbox_stops_the_reader() {
 fn a_shutdown_writes_what_is_queued() {
     run(async {
         let mut node = Node::start(options(1));
-        let mut hand = Hand::client(node.address()).await;
-        hand.send(&request(1, b"")).await;
-        let (conn, _) = node.client_frames().await;
+        let (hand, conn) = asking(&mut node).await;
         let answer = frame(MessageType::ClientResponse, 1, 0, 1, &vec![7; 12 << 20]);
         node.port.send_client(conn, answer.clone().into(), 1).expect("it is taken");
         let address = node.address();
@@ -313,9 +311,7 @@ fn a_shutdown_writes_what_is_queued() {
 fn a_shutdown_is_no_reset() {
     run(async {
         let mut node = Node::start(options(1));
-        let mut hand = Hand::client(node.address()).await;
-        hand.send(&request(1, b"")).await;
-        let (conn, _) = node.client_frames().await;
+        let (hand, conn) = asking(&mut node).await;
         let answer = frame(MessageType::ClientResponse, 1, 0, 1, &vec![7; 6 << 20]);
         node.port.send_client(conn, answer.clone().into(), 1).expect("it is taken");
         let (mut read, mut write) = hand.stream.into_split();
@@ -343,9 +339,7 @@ fn a_shutdown_is_no_reset() {
 fn a_shutdown_keeps_its_deadline() {
     run(async {
         let mut node = Node::start(options(1));
-        let mut hand = Hand::client(node.address()).await;
-        hand.send(&request(1, b"")).await;
-        let (conn, _) = node.client_frames().await;
+        let (hand, conn) = asking(&mut node).await;
         node.port.send_client(conn, vec![7; 32 << 20].into(), 1).expect("it is taken");
         node.port.shutdown(Duration::from_millis(20)).await;
         assert!(hand.end().await.len() < 32 << 20, "the rest was dropped with the connection");

@@ -22,8 +22,10 @@ const LIMITS: SessionLimits = SessionLimits {
     silence: Duration::from_secs(1),
 };
 
+const UNMET: Known = Known::Peer { store: None, start: None };
+
 fn known(node: NodeId) -> Known {
-    if node == NodeId(2) { Known::Peer { store: None, start: None } } else { Known::Stranger }
+    if node == NodeId(2) { UNMET } else { Known::Stranger }
 }
 
 /// A session that was accepted by node 1 and has heard `opening`.
@@ -31,6 +33,11 @@ fn accepted(opening: &[u8]) -> (Session, Turn) {
     let mut session = Session::accept(Duration::ZERO, local(1), LIMITS);
     let turn = session.on_bytes(Duration::ZERO, &mut BytesMut::from(opening), known);
     (session, turn)
+}
+
+/// A session in which node 2 dials node 1.
+fn dial(known: Known) -> (Session, Turn) {
+    Session::dial(Duration::ZERO, local(2), LIMITS, NodeId(1), known, 77)
 }
 
 fn offer(caller: Caller) -> Vec<u8> {
@@ -102,17 +109,7 @@ proptest! {
 /// Two sessions, back to back: both know the other, and frames go one way.
 #[test]
 fn two_sessions_introduce_themselves() {
-    let dial = || {
-        Session::dial(
-            Duration::ZERO,
-            local(2),
-            LIMITS,
-            NodeId(1),
-            Known::Peer { store: None, start: None },
-            77,
-        )
-    };
-    let (mut dialer, first) = dial();
+    let (mut dialer, first) = dial(UNMET);
     let (mut acceptor, answer) = accepted(&first.write);
     let Some(Remote::Node { peer: NodeId(2), version: Version::Extended, .. }) = answer.opened
     else {
@@ -148,14 +145,7 @@ fn silence_ends_a_connection_between_nodes() {
     let second = Duration::from_secs_f64;
     for lane in Lane::ALL {
         let ours = Local { features: lane.offered_by(FEATURES), ..local(2) };
-        let (mut dialer, first) = Session::dial(
-            second(0.0),
-            ours,
-            LIMITS,
-            NodeId(1),
-            Known::Peer { store: None, start: None },
-            77,
-        );
+        let (mut dialer, first) = Session::dial(second(0.0), ours, LIMITS, NodeId(1), UNMET, 77);
         let mut acceptor = Session::accept(second(0.0), local(1), LIMITS);
         let answer = acceptor.on_bytes(second(0.0), &mut BytesMut::from(&first.write[..]), known);
         assert!(
@@ -192,14 +182,7 @@ fn silence_ends_a_connection_between_nodes() {
 /// The answer to an offer is for one data folder only.
 #[test]
 fn a_dialer_refuses_another_data_folder() {
-    let (mut dialer, first) = Session::dial(
-        Duration::ZERO,
-        local(2),
-        LIMITS,
-        NodeId(1),
-        Known::Peer { store: Some(StoreId(3)), start: None },
-        77,
-    );
+    let (mut dialer, first) = dial(Known::Peer { store: Some(StoreId(3)), start: None });
     let (_, answer) = accepted(&first.write);
     let turn = dialer.on_bytes(Duration::ZERO, &mut BytesMut::from(&answer.write[..]), known);
     assert!(
@@ -211,8 +194,7 @@ fn a_dialer_refuses_another_data_folder() {
 /// The peer is met on another connection while the offer is on its way.
 #[test]
 fn a_dialer_checks_the_answer_against_what_it_knows_then() {
-    let unmet = Known::Peer { store: None, start: None };
-    let (mut dialer, first) = Session::dial(Duration::ZERO, local(2), LIMITS, NodeId(1), unmet, 77);
+    let (mut dialer, first) = dial(UNMET);
     let (_, answer) = accepted(&first.write);
     let later = Start { boot: local(1).boot + 1, number: 9 };
     let met = |_| Known::Peer { store: Some(local(1).store), start: Some(later) };
@@ -254,14 +236,7 @@ fn deadlines_follow_progress() {
 fn an_offer_to_a_legacy_node_is_answered_plainly() {
     let mut legacy = local(1);
     legacy.policy = Policy::Legacy;
-    let (mut dialer, first) = Session::dial(
-        Duration::ZERO,
-        local(2),
-        LIMITS,
-        NodeId(1),
-        Known::Peer { store: None, start: None },
-        77,
-    );
+    let (mut dialer, first) = dial(UNMET);
     let mut acceptor = Session::accept(Duration::ZERO, legacy, LIMITS);
     let answer = acceptor.on_bytes(Duration::ZERO, &mut BytesMut::from(&first.write[..]), known);
     assert!(answer.frames.is_empty() && answer.close.is_none(), "{answer:?}");

@@ -12,9 +12,11 @@ use roadstead_spec::wire::negotiation::{
     Acceptor, Caller, Dialer, FEATURES, Greeting, Known, Link, Local, Policy, Refusal, Target,
 };
 use roadstead_spec::wire::{
-    ClusterId, ExtendedHeader, Header, Limits, MessageType, StoreId, Version, WireError, next_frame,
+    ClusterId, ExtendedHeader, Header, LegacyRequest, Limits, MessageType, StoreId, Version,
+    WireError, next_frame,
 };
 use roadstead_spec::{GroupId, NodeId};
+use roadstead_tools::free_address;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -72,6 +74,22 @@ pub(crate) fn options(node: u32) -> PortOptions {
 
 pub(crate) fn peer(node: u32, address: SocketAddr) -> PeerOptions {
     PeerOptions { node: NodeId(node), address: address.to_string(), store: None, start: None }
+}
+
+/// Options of node 1, which takes connections of node 2 and never reaches it.
+pub(crate) fn knowing_node_2() -> PortOptions {
+    PortOptions { peers: vec![peer(2, free_address())], ..options(1) }
+}
+
+/// Options of nodes 1 and 2 that know each other's address.
+pub(crate) fn pair() -> (PortOptions, PortOptions) {
+    let (first, second) = (free_address(), free_address());
+    let of = |node, listen, other, address| PortOptions {
+        listen,
+        peers: vec![peer(other, address)],
+        ..options(node)
+    };
+    (of(1, first, 2, second), of(2, second, 1, first))
 }
 
 /// A started port and what it tells.
@@ -281,6 +299,23 @@ pub(crate) fn frame(
             Ok::<_, WireError>(())
         })
         .expect("a frame");
+    out
+}
+
+/// A request of version 0 without a body.
+pub(crate) fn legacy(message_type: MessageType, src: i32, dst: i32) -> Vec<u8> {
+    let header = LegacyRequest {
+        message_type,
+        src,
+        dst,
+        term: 1,
+        last_log_term: 0,
+        last_log_index: 0,
+        commit_index: 0,
+        flags: 0,
+    };
+    let mut out = Vec::new();
+    header.encode(&mut out, |_| Ok::<_, WireError>(())).expect("a frame");
     out
 }
 
