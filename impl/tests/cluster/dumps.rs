@@ -10,7 +10,7 @@ use bytes::Bytes;
 use roadstead::{
     config::Protocol,
     launcher::Launcher,
-    node::{GroupOptions, NodeOptions, Services},
+    node::{GroupError, GroupOptions, NodeOptions, Services},
     state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
 };
 use roadstead_shard::trace::{DumpHeader, RING_BYTES, parse_dump_head, parse_frame, parse_record};
@@ -225,7 +225,8 @@ async fn a_stopped_group_refuses_a_snapshot(protocol: Protocol) {
         .await
         .expect("an answer comes")
         .unwrap_err();
-    assert!(refused.to_string().contains("the third command is too much"), "{refused}");
+    let GroupError::Failed { reason, .. } = refused else { panic!("{refused}") };
+    assert!(reason.contains("the third command is too much"), "{reason}");
     cluster.shutdown().await;
 }
 

@@ -255,17 +255,19 @@ async fn what_cannot_be_a_group_is_refused_and_changes_nothing(protocol: Protoco
         Protocol::Raft => ((with(&[]), "1 to 7 voters"), (others, "not among the members")),
         Protocol::Pbft => ((with(&all[..3]), "4 to 7 members"), (others, "5 has no key")),
     };
-    for (options, word) in [
-        (and(5), "member 5 has no"),
-        strangers,
-        too_few,
-        (and(1), "twice"),
-        (protocols::group(protocol, 9, "no such service", &all), "no service"),
-        (protocols::group(protocol, 1, "counter", &all), "already exists"),
-    ] {
+    for (options, word) in [(and(5), "member 5 has no"), strangers, too_few, (and(1), "twice")] {
         let error = node.add_group_of_service(options).await.unwrap_err().to_string();
         assert!(error.contains(word), "{error:?} should say {word:?}");
     }
+    let add =
+        |id, service| node.add_group_of_service(protocols::group(protocol, id, service, &all));
+    let unknown = add(9, "no such service").await.unwrap_err();
+    assert!(matches!(unknown, GroupError::Service { .. }), "{unknown}");
+    let taken = add(1, "counter").await.unwrap_err();
+    assert!(
+        matches!(taken, GroupError::Registry { reason: RegistryError::Exists(_), .. }),
+        "{taken}"
+    );
     assert_eq!(node.groups().await.len(), 1);
     tokio::time::timeout(Duration::from_secs(10), cluster.shutdown()).await.unwrap();
 }

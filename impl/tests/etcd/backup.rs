@@ -165,7 +165,7 @@ async fn exports_of_a_cluster_and_of_its_backup_keep_a_bumped_revision() {
     assert_eq!(pairs(&found), [("a".to_owned(), "v".to_owned())]);
     assert_eq!((found.header.unwrap().revision, found.kvs[0].mod_revision), (1002, 2));
     let older = kv.range(pb::RangeRequest { revision: 1001, ..get("a") }).await;
-    assert!(refusal(older).contains("compacted"));
+    assert_eq!(refusal(older), "OutOfRange etcdserver: mvcc: required revision has been compacted");
     for node in [origin, bumped, new] {
         node.shutdown().await;
     }

@@ -4,12 +4,13 @@
 use crate::{
     admin,
     cluster::{Cluster, roadstead, until},
-    steps::{run_at, scratch, wipe},
+    steps::{error_code, run_at, scratch, wipe},
 };
 use bytes::Bytes;
 use roadstead::{
     Command, GroupId, GroupOptions, Launcher, NodeId, NodeOptions, StateMachine, StateMachineError,
     StateRead, StateWrite,
+    api::types::ErrorCode,
     client::{GroupClient, Outcome},
     node::Services,
 };
@@ -184,7 +185,7 @@ fn a_pbft_group_is_restored_in_place_only_by_three_owners() {
                 &request,
             )
         };
-        assert!(post("orders").unwrap_err().to_string().contains("own operator must approve"));
+        assert_eq!(error_code(post("orders")), ErrorCode::Forbidden);
         assert_eq!(post("approvals").unwrap()["stage"], "idle");
     }
     restore_in_place(cluster);

@@ -16,7 +16,7 @@ use http_body_util::BodyExt;
 use prost_reflect::prost::Message;
 use roadstead::{
     GroupId,
-    client::{Client, ClientOptions, Consistency, KvClient},
+    client::{Client, ClientOptions, Consistency, KvClient, KvFailure, Rejected},
     service::kv::{self as service, DeleteRangeRequest, PutRequest, RangeRequest, SortOrder},
 };
 use roadstead_proto::{etcdserverpb as pb, v3electionpb::LeaderRequest};
@@ -244,7 +244,14 @@ async fn an_oversized_read_is_refused_without_being_built() {
         let last = |limit| RangeRequest { limit, sort_order: SortOrder::Descend, ..all.clone() };
         for range in [all.clone(), last(150)] {
             let refused = kv.range(range, Consistency::Stale).await.map(drop).unwrap_err();
-            assert!(refused.to_string().contains("narrow the range"), "{refused}");
+            assert!(
+                matches!(
+                    refused,
+                    KvFailure::Refused(service::KvError::AnswerTooLarge)
+                        | KvFailure::Rejected(Rejected::AnswerTooLarge { .. })
+                ),
+                "{refused}"
+            );
         }
         assert_eq!(kv.range(last(1), Consistency::Stale).await.unwrap().kvs[0].key, key(159));
     })

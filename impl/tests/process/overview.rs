@@ -3,8 +3,10 @@
 use crate::{
     admin,
     cluster::{Cluster, roadstead, until},
+    steps::error_code,
     writers::Load,
 };
+use roadstead::api::types::ErrorCode;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -54,8 +56,8 @@ fn one_node_shows_the_load_and_the_faults_of_all() {
     let missing = admin::get(cluster.endpoint(1), "/v1/cluster/groups/3").unwrap();
     assert!(missing["keys"].is_null() && !missing.to_string().contains("remove"), "{missing}");
     assert_eq!(missing["problem"]["cause"], "missing", "{missing}");
-    let unknown = admin::get(cluster.endpoint(1), "/v1/cluster/groups/4").unwrap_err().to_string();
-    assert!(unknown.contains("no response from node 3"), "{unknown}");
+    let unknown = admin::get(cluster.endpoint(1), "/v1/cluster/groups/4");
+    assert_eq!(error_code(unknown), ErrorCode::Unavailable, "node 3 may have it");
 }
 
 #[test]
@@ -124,10 +126,6 @@ fn the_console_has_every_file_that_its_page_names() {
     let sizes =
         named.map(|name| admin::text(cluster.endpoint(1), &format!("/ui/{name}")).unwrap().len());
     assert!(sizes.filter(|size| *size > 0).count() > 3);
-    assert!(
-        admin::text(cluster.endpoint(1), "/ui/..%2Fnode.toml")
-            .unwrap_err()
-            .to_string()
-            .contains("404")
-    );
+    let outside = admin::text(cluster.endpoint(1), "/ui/..%2Fnode.toml").unwrap_err();
+    assert!(outside.to_string().starts_with("HTTP/1.1 404"), "{outside}");
 }

@@ -1,8 +1,12 @@
 //! Steps that tests of several subjects take.
 
 use crate::cluster::{Cluster, Node, roadstead, until};
-use roadstead::client::{Client, ClientOptions};
-use std::{fs, process::Output, time::Duration};
+use roadstead::{
+    api::types::{ErrorBody, ErrorCode},
+    client::{Client, ClientOptions},
+};
+use serde_json::Value;
+use std::{fs, io, process::Output, time::Duration};
 
 /// Changes a node's configuration, for its next start.
 pub(crate) fn edit(node: &Node, change: impl FnOnce(String) -> String) {
@@ -58,6 +62,14 @@ pub(crate) fn run_at(cluster: &Cluster, node: u32, line: &str) -> Output {
 /// All that a command has printed.
 pub(crate) fn printed(output: &Output) -> String {
     [&output.stdout[..], &output.stderr[..]].map(String::from_utf8_lossy).concat()
+}
+
+/// The code with which the admin API has refused a request.
+#[track_caller]
+pub(crate) fn error_code(answer: io::Result<Value>) -> ErrorCode {
+    let response = answer.unwrap_err().to_string();
+    let (_, body) = response.split_once("\r\n\r\n").expect(&response);
+    serde_json::from_str::<ErrorBody>(body).expect(&response).code
 }
 
 /// A native client that knows only these endpoints.
