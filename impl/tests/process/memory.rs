@@ -6,6 +6,7 @@ use crate::{
     cluster::{Cluster, until},
     links::Proxy,
     meter::peak_mib,
+    steps::edit,
     usage::Usage,
     writers::kv,
 };
@@ -15,7 +16,7 @@ use http_body_util::BodyExt;
 use prost_reflect::prost::Message;
 use roadstead::{
     GroupId,
-    client::{Client, ClientOptions, Consistency, KvClient},
+    client::{Client, ClientOptions, Consistency, KvClient, KvFailure, Rejected},
     service::kv::{self as service, DeleteRangeRequest, PutRequest, RangeRequest, SortOrder},
 };
 use roadstead_proto::{etcdserverpb as pb, v3electionpb::LeaderRequest};
@@ -71,9 +72,7 @@ impl Site {
         for (node, groups) in cluster.nodes.iter_mut().zip([&*groups, "", ""]) {
             let timers = "request_timeout_ms = 300000\nread_timeout_ms = 300000\n\
                           keepalive_timeout_ms = 300000";
-            let config = fs::read_to_string(node.config()).unwrap();
-            fs::write(node.config(), config.replace("profile = \"fast\"", timers) + groups)
-                .unwrap();
+            edit(node, |text| text.replace("profile = \"fast\"", timers) + groups);
             // The figures count allocated bytes. How many freed pages are still resident depends on
             // the speed of the load.
             node.set("_RJEM_MALLOC_CONF", "dirty_decay_ms:0");
@@ -245,7 +244,14 @@ async fn an_oversized_read_is_refused_without_being_built() {
         let last = |limit| RangeRequest { limit, sort_order: SortOrder::Descend, ..all.clone() };
         for range in [all.clone(), last(150)] {
             let refused = kv.range(range, Consistency::Stale).await.map(drop).unwrap_err();
-            assert!(refused.to_string().contains("narrow the range"), "{refused}");
+            assert!(
+                matches!(
+                    refused,
+                    KvFailure::Refused(service::KvError::AnswerTooLarge)
+                        | KvFailure::Rejected(Rejected::AnswerTooLarge { .. })
+                ),
+                "{refused}"
+            );
         }
         assert_eq!(kv.range(last(1), Consistency::Stale).await.unwrap().kvs[0].key, key(159));
     })
