@@ -1,7 +1,8 @@
 //! How many messages a write costs, and what idle groups do without.
 
 use super::{
-    Cluster, NODES,
+    NODES,
+    cluster::Cluster,
     group::{Group, Kind, between},
 };
 use crate::{Input, Operation, ReplyTo, Request, pace::Pace, timers::Millis};

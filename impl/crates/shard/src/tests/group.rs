@@ -4,11 +4,11 @@
 
 use super::{
     STEP_MS, frames,
-    handover::up,
     host::Host,
     machine::count_of,
     opening,
     sent::{Sent, name},
+    up,
 };
 use crate::{Input, Millis, Operation, Outputs, ReplyTo, Request};
 use bytes::Bytes;

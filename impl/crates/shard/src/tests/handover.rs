@@ -1,70 +1,8 @@
 //! Tests of leadership transfer.
 
-use super::{Cluster, Input, Member, Millis, NODES};
-use crate::leadership::NotPassedOn;
-use roadstead_spec::{GroupId, NodeId, trace::Linked, wire::Version};
-use std::time::Duration;
-
-const TIMEOUT: Duration = Duration::from_secs(3);
-
-impl Cluster {
-    fn leading(&self) -> Vec<u64> {
-        self.members.values().map(|member| member.shard.reports().counts().leading).collect()
-    }
-
-    fn busiest(&self) -> NodeId {
-        let leading =
-            |(node, member): (&NodeId, &Member)| (member.shard.reports().counts().leading, *node);
-        self.members.iter().map(leading).max().expect("there are nodes").1
-    }
-
-    /// Tells nodes to stop, and steps until they may; how long that took, in milliseconds.
-    fn stop(&mut self, nodes: &[NodeId]) -> u64 {
-        let begun = self.now;
-        for node in nodes {
-            self.members.get_mut(node).expect("it runs").shard.end(begun, TIMEOUT);
-        }
-        while !nodes.iter().all(|node| self.members[node].shard.has_ended()) {
-            self.step();
-            assert!(self.now.since(begun) <= 5_000, "{:?}", self.leading());
-        }
-        for dead in nodes {
-            self.members.remove(dead);
-            self.members.values_mut().for_each(|member| member.inbox.push(Input::PeerDown(*dead)));
-        }
-        self.now.since(begun)
-    }
-
-    /// Nobody hears a node any more; it comes back with what this returns.
-    fn leave(&mut self, node: NodeId) -> Member {
-        let mut gone = self.members.remove(&node).expect("it runs");
-        for (other, member) in &mut self.members {
-            member.inbox.push(Input::PeerDown(node));
-            gone.inbox.push(Input::PeerDown(*other));
-        }
-        gone
-    }
-
-    fn come_back(&mut self, node: NodeId, mut gone: Member) {
-        for (other, member) in &mut self.members {
-            member.inbox.extend(up(node));
-            gone.inbox.extend(up(*other));
-        }
-        self.members.insert(node, gone);
-    }
-
-    pub(super) fn run(&mut self, for_ms: u64) {
-        let until = self.now.plus(for_ms);
-        while self.now < until {
-            self.step();
-        }
-    }
-}
-
-pub(super) fn up(peer: NodeId) -> [Input; 2] {
-    let linked = Linked { peer, boot: Some(0), dialled: true, version: Version::Extended };
-    [Input::Linked(linked), Input::PeerUp(peer)]
-}
+use super::{NODES, cluster::Cluster};
+use crate::{Millis, leadership::NotPassedOn};
+use roadstead_spec::{GroupId, NodeId};
 
 /// Goal: the end of a node costs its groups no election timeout. Method: the busiest of three nodes
 /// with 300 groups is told to stop; when it may, all groups are led by the others.

@@ -1,7 +1,8 @@
 //! Tests of groups that sleep.
 
 use super::{
-    Cluster, STEP_MS,
+    STEP_MS,
+    cluster::Cluster,
     group::{GROUP, Group, Kind, between, on},
 };
 use crate::{Input, Shard};

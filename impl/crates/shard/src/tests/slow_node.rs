@@ -1,7 +1,8 @@
 //! A node's disk acts on all the groups that it leads.
 
 use super::{
-    Cluster, NODES, STEP_MS,
+    NODES, STEP_MS,
+    cluster::Cluster,
     group::{Group, Kind, on},
 };
 use crate::{Input, Operation, ReplyTo, Request, resignations::RESIGNATIONS_MAX};
