@@ -43,7 +43,6 @@ use roadstead_base::{
     frame::Frame,
     settings::{Limits, Timers},
 };
-use roadstead_kv::Kv;
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     trace::Linked,
@@ -93,7 +92,7 @@ fn opening(group: i32) -> OpenGroup {
         recovered: Ok(recovered),
         size: LogSize::default(),
         epoch: StateEpoch(1),
-        machine: Ok(Box::new(Kv::default())),
+        machine: Ok(Box::new(machine::Diary::default())),
     }
 }
 

@@ -70,14 +70,14 @@ fn an_append_replaces_a_heartbeat_only_where_those_are_many() {
 #[ignore = "long tier"]
 fn thousands_of_awake_groups_keep_their_leaders_with_few_ticks_and_still_fail_over() {
     const GROUPS: i32 = 3_000;
-    let mut cluster = Cluster::new(GROUPS, 1_000, 0, 7);
+    let mut cluster = Cluster::new(GROUPS, 1, 0, 7);
     // One node leads all groups.
     for node in &NODES[1..] {
-        cluster.members.get_mut(node).unwrap().shard.set_priority(None, 0);
+        cluster.host(*node).shard.set_priority(None, 0);
     }
     cluster.elect(GROUPS as u64, 30_000);
-    for member in cluster.members.values_mut() {
-        member.shard.set_priority(None, roadstead_spec::priority::DEFAULT);
+    for host in cluster.hosts.values_mut() {
+        host.shard.set_priority(None, roadstead_spec::priority::DEFAULT);
     }
     let elections = cluster.elections();
     for _ in 0..3 {
@@ -88,20 +88,20 @@ fn thousands_of_awake_groups_keep_their_leaders_with_few_ticks_and_still_fail_ov
                 let (operation, reply) = (Operation::Write("x".into()), ReplyTo::Nobody);
                 Input::Local { group, request: Request { operation, deadline, reply } }
             });
-            cluster.members.get_mut(&NODES[0]).unwrap().inbox.extend(writes);
+            cluster.host(NODES[0]).inbox.extend(writes);
             cluster.run(pause_ms);
         }
-        for member in cluster.members.values() {
-            assert_eq!(member.shard.ticks.leading, member.shard.reports().counts().leading);
+        for host in cluster.hosts.values() {
+            assert_eq!(host.shard.ticks.leading, host.shard.reports().counts().leading);
         }
     }
     assert_eq!(cluster.elections(), elections);
-    let follower = &mut cluster.members.get_mut(&NODES[1]).unwrap().shard;
+    let follower = &mut cluster.host(NODES[1]).shard;
     between(400, follower.ticks.visit(&mut follower.ctx, &mut follower.groups).0.len(), 1_000);
     cluster.kill_a_leader();
     cluster.elect(GROUPS as u64, 15_000);
     cluster.run(3_000);
-    assert!(cluster.members.values().all(|it| it.shard.ctx.sleepers.awake.is_empty()));
+    assert!(cluster.hosts.values().all(|it| it.shard.ctx.sleepers.awake.is_empty()));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use roadstead_spec::{GroupId, NodeId};
 /// with 300 groups is told to stop; when it may, all groups are led by the others.
 #[test]
 fn a_node_that_stops_passes_its_groups_on() {
-    let mut cluster = Cluster::new(300, 1_000, 10, 5);
+    let mut cluster = Cluster::new(300, 1, 10, 5);
     cluster.elect(300, 30_000);
     cluster.run(1_000);
     let took = cluster.stop(&[cluster.busiest()]);
@@ -20,7 +20,7 @@ fn a_node_that_stops_passes_its_groups_on() {
 /// told to stop at once, and are done long before their time is over.
 #[test]
 fn a_node_that_stops_does_not_accept_leadership() {
-    let mut cluster = Cluster::new(30, 1_000, 10, 6);
+    let mut cluster = Cluster::new(30, 1, 10, 6);
     cluster.elect(30, 30_000);
     cluster.run(1_000);
     let took = cluster.stop(&NODES);
@@ -31,17 +31,17 @@ fn a_node_that_stops_does_not_accept_leadership() {
 /// groups, half a minute after the start and after its return.
 #[test]
 fn leaders_spread_over_the_nodes() {
-    let mut cluster = Cluster::new(9, 1_000, 10, 7);
+    let mut cluster = Cluster::new(9, 1, 10, 7);
     cluster.elect(9, 30_000);
     let elected = cluster.leading();
     cluster.run(35_000);
     assert_eq!(cluster.leading(), elected);
     let gone = cluster.leave(NODES[1]);
     cluster.elect(9, 10_000);
-    cluster.come_back(NODES[1], gone);
+    cluster.connect(NODES[1], gone);
     cluster.run(25_000);
     assert_eq!(
-        cluster.members[&NODES[1]].shard.reports().counts().leading,
+        cluster.hosts[&NODES[1]].shard.reports().counts().leading,
         0,
         "it may be restarted again"
     );
@@ -52,15 +52,13 @@ fn leaders_spread_over_the_nodes() {
 /// Goal: who is told to lead does so, and stays; who cannot is refused by name.
 #[test]
 fn leadership_is_transferred_by_hand() {
-    let mut cluster = Cluster::new(1, 1_000, 10, 8);
+    let mut cluster = Cluster::new(1, 1, 10, 8);
     cluster.elect(1, 30_000);
     cluster.run(35_000);
     let group = GroupId::new(1).expect("a group");
     let (old, now) = (cluster.busiest(), cluster.now);
     let next = NODES.into_iter().find(|node| *node != old).expect("there are others");
-    let mut ask = |node: NodeId, to, now: Millis| {
-        cluster.members.get_mut(&node).expect("it runs").shard.pass_on(now, group, to)
-    };
+    let mut ask = |node: NodeId, to, now: Millis| cluster.host(node).shard.pass_on(now, group, to);
     assert_eq!(ask(next, old, now), Err(NotPassedOn::NotLeader { leader: Some(old) }));
     assert_eq!(ask(old, NodeId(9), now), Err(NotPassedOn::NoMember(NodeId(9))));
     assert_eq!(ask(old, next, now), Ok(()));

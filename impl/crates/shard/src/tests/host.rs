@@ -1,9 +1,9 @@
-//! One node for the tests of one group: a shard, a real applier, and a log in memory. A test can
-//! hold up the disk and the applier.
+//! One node: a shard, a real applier, and logs in memory. A test can hold up the disk and the
+//! applier.
 
 use super::{
+    NODES,
     group::{GROUP, Kind},
-    machine::Diary,
     opening, options,
 };
 use crate::{
@@ -20,12 +20,14 @@ use roadstead_spec::{
     raft::{Config, HardState, Run},
 };
 use roadstead_store::{
-    Backlog, GroupRecord, Kept, Protocol, Submission,
+    Backlog, GroupRecord, Kept, Local, Protocol, Submission,
     entry::{Entry, EntryKind},
     memory::MemoryEngine,
     submission::Write,
 };
 use std::{collections::BTreeMap, mem::take, sync::Arc, time::Duration};
+
+type Log = BTreeMap<Index, Entry>;
 
 pub(super) struct Host {
     pub(super) shard: Shard,
@@ -34,10 +36,14 @@ pub(super) struct Host {
     pub(super) applier: Applier,
     /// The applier's database.
     pub(super) state: MemoryEngine,
-    pub(super) log: BTreeMap<Index, Entry>,
+    /// That of the first group, which alone survives a restart.
+    pub(super) log: Log,
+    other_logs: BTreeMap<Local, Log>,
     pub(super) disk_stalls: bool,
-    /// How long a sync takes, and what the one under way holds until when.
+    /// How long a sync takes, and how much longer for each write in it.
     pub(super) sync_ms: u64,
+    pub(super) write_us: u64,
+    /// What the sync under way holds, and until when.
     syncing: (Vec<Submission>, Millis),
     pub(super) applier_stalls: bool,
     /// What the shard has lent, and for how many milliseconds such checks gather.
@@ -81,9 +87,11 @@ impl Host {
             inbox: Vec::new(),
             applier: Applier::new(Arc::new(state.clone())).reading_chunks_once(),
             state,
-            log: BTreeMap::new(),
+            log: Log::new(),
+            other_logs: BTreeMap::new(),
             disk_stalls: false,
             sync_ms: 0,
+            write_us: 0,
             syncing: Default::default(),
             applier_stalls: false,
             checks: Vec::new(),
@@ -99,6 +107,13 @@ impl Host {
         host
     }
 
+    /// One of [`NODES`], with Raft groups from 1 on.
+    pub(super) fn with_groups(node: NodeId, groups: i32, seed: u64) -> Self {
+        let mut shard = Shard::new(options(node), seed);
+        (1..=groups).for_each(|group| shard.open(Millis(0), opening(group)).unwrap());
+        Self { shard, ..Self::new(Kind::Raft, node, &NODES, Limits::default()) }
+    }
+
     /// A new shard on the same disk, whose log must never have been compacted.
     pub(super) fn restart(&mut self, now: Millis) {
         self.restart_as(now, self.shard.ctx.options.boot + 1, 0);
@@ -111,12 +126,12 @@ impl Host {
     }
 
     /// A copy of the log database. Like every restart here, it drops the openings.
-    pub(super) fn copy_disk(&self) -> (HardState, BTreeMap<Index, Entry>) {
+    pub(super) fn copy_disk(&self) -> (HardState, Log) {
         (self.hard, self.log.clone())
     }
 
     /// For the next start.
-    pub(super) fn restore_disk(&mut self, copy: (HardState, BTreeMap<Index, Entry>)) {
+    pub(super) fn restore_disk(&mut self, copy: (HardState, Log)) {
         (self.hard, self.log) = copy;
         self.lose_state();
     }
@@ -146,7 +161,6 @@ impl Host {
         }
         let mut open = opening(1);
         open.record = self.record.clone();
-        open.machine = Ok(Box::new(Diary::default()));
         let disk = open.recovered.as_mut().unwrap();
         (disk.hard, disk.last) = (self.hard, Index(self.log.len() as u64));
         disk.runs =
@@ -201,9 +215,7 @@ impl Host {
             self.inbox.push(Input::Checked(self.checks.drain(..).map(Check::run).collect()));
         }
         if !self.disk_stalls {
-            if self.syncing.0.is_empty() {
-                self.syncing = (take(&mut self.submissions), now.plus(self.sync_ms));
-            }
+            self.begin_sync(now);
             if self.syncing.1 <= now {
                 take(&mut self.syncing.0).into_iter().for_each(|submission| self.write(submission));
             }
@@ -215,23 +227,40 @@ impl Host {
         out
     }
 
+    /// Gives the disk all waiting writes, unless it is busy.
+    pub(super) fn begin_sync(&mut self, now: Millis) {
+        if self.syncing.0.is_empty() {
+            let ms = self.sync_ms + self.write_us * self.submissions.len() as u64 / 1_000;
+            self.syncing = (take(&mut self.submissions), now.plus(ms));
+        }
+    }
+
+    fn log_of(&mut self, local: Local) -> &mut Log {
+        if local == self.record.local {
+            &mut self.log
+        } else {
+            self.other_logs.entry(local).or_default()
+        }
+    }
+
     fn write(&mut self, submission: Submission) {
         self.inbox.push(Input::Durable(vec![submission.completion()]));
+        let local = submission.local;
         match submission.write {
             Write::Persist { hard, truncate_from, append } => {
-                self.hard = hard.unwrap_or(self.hard);
+                self.hard = hard.filter(|_| local == self.record.local).unwrap_or(self.hard);
                 if let Some(from) = truncate_from {
-                    self.log.split_off(&from);
+                    self.log_of(local).split_off(&from);
                 }
                 if let Some(mut append) = append {
                     roadstead_store::entry::detach(&mut append.entries);
-                    self.log.extend((append.first.0..).map(Index).zip(append.entries));
+                    self.log_of(local).extend((append.first.0..).map(Index).zip(append.entries));
                 }
             }
             Write::Install { at, keep_suffix, .. } => {
-                self.log.retain(|index, _| keep_suffix && *index > at.index)
+                self.log_of(local).retain(|index, _| keep_suffix && *index > at.index)
             }
-            Write::Compact { through } => self.log.retain(|index, _| *index > through),
+            Write::Compact { through } => self.log_of(local).retain(|index, _| *index > through),
             Write::Keep { record, since } => {
                 (self.kept.record, self.kept.since) = (Some(record), since)
             }
@@ -242,7 +271,8 @@ impl Host {
 
     fn read(&mut self, read: LogRead) {
         let (mut entries, mut bytes) = (Vec::new(), 0);
-        let from = (read.from.0..).map_while(|index| self.log.get(&Index(index)));
+        let log = &*self.log_of(read.key.local);
+        let from = (read.from.0..).map_while(|index| log.get(&Index(index)));
         for entry in from.take(read.entries_max) {
             bytes += entry.payload.len();
             if entries.is_empty() || bytes <= read.bytes_max {

@@ -1,4 +1,4 @@
-//! A state machine for the tests of one group.
+//! A state machine for the tests of whole shards.
 
 use bytes::Bytes;
 use roadstead_base::state_machine::{

@@ -1,6 +1,6 @@
 //! Elections of many groups at once, and connections that break.
 
-use super::cluster::{Cluster, Member};
+use super::{cluster::Cluster, host::Host};
 use crate::{Input, Millis, Operation, ReplyTo, Request, leadership::CAMPAIGNS_MAX};
 use roadstead_base::{api_types::Role, response::Response, settings::Timers};
 use roadstead_spec::{GroupId, wire::SMALL_BYTES_MAX};
@@ -12,7 +12,7 @@ use roadstead_store::Backlog;
 fn a_single_group_elects_within_two_timeouts() {
     let timeout = Timers::default().election_timeout.as_millis() as u64;
     for seed in 0..50 {
-        let mut cluster = Cluster::new(1, 1_000, 0, seed);
+        let mut cluster = Cluster::new(1, 1, 0, seed);
         let first = cluster.elect(1, 2 * timeout + 200);
         assert!(first >= timeout, "{first}");
         cluster.kill_a_leader();
@@ -27,7 +27,7 @@ fn a_single_group_elects_within_two_timeouts() {
 #[test]
 #[ignore = "long tier"]
 fn thousands_of_groups_elect_on_disks_slower_than_their_timeouts() {
-    let mut cluster = Cluster::new(3_000, 5_000, 500, 1);
+    let mut cluster = Cluster::new(3_000, 5, 500, 1);
     cluster.elect(3_000, 30_000);
     cluster.kill_a_leader();
     cluster.elect(3_000, 30_000);
@@ -38,19 +38,19 @@ fn thousands_of_groups_elect_on_disks_slower_than_their_timeouts() {
 #[test]
 #[ignore = "step slow-tests"]
 fn elections_do_not_outrun_their_syncs() {
-    Cluster::new(1_000, 5_000, 2_000, 1).elect(1_000, 20_000);
+    Cluster::new(1_000, 5, 2_000, 1).elect(1_000, 20_000);
 }
 
 #[test]
 fn campaigns_under_way_are_bounded() {
-    let mut cluster = Cluster::new(1_000, 300_000, 0, 2);
+    let mut cluster = Cluster::new(1_000, 300, 0, 2);
     let mut most = 0;
     for _ in 0..1_600 {
         cluster.step();
         let busiest = cluster
-            .members
+            .hosts
             .values()
-            .map(|member| member.shard.ctx.leadership.campaigns.under_way())
+            .map(|host| host.shard.ctx.leadership.campaigns.under_way())
             .max()
             .unwrap_or_default();
         most = most.max(busiest);
@@ -63,13 +63,13 @@ fn campaigns_under_way_are_bounded() {
 /// leader. Method: disks that answer nothing for a minute.
 #[test]
 fn elections_without_a_leader_make_the_next_one_wait() {
-    let mut cluster = Cluster::new(1, 60_000_000, 0, 3);
+    let mut cluster = Cluster::new(1, 60_000, 0, 3);
     while cluster.now < Millis(60_000) {
         cluster.step();
     }
     let elections = cluster.elections();
     assert!((2..=12).contains(&elections), "{elections} elections in a minute");
-    cluster.round_us = 1_000;
+    cluster.hosts.values_mut().for_each(|host| host.sync_ms = 1);
     cluster.elect(1, 100_000);
     cluster.kill_a_leader();
     cluster.elect(1, 2_200);
@@ -80,21 +80,18 @@ fn elections_without_a_leader_make_the_next_one_wait() {
 /// the large one, then one on which any answer may have been.
 #[test]
 fn forwarded_writes_end_with_the_connection_that_carried_them() {
-    let mut cluster = Cluster::new(1, 1_000, 0, 4);
+    let mut cluster = Cluster::new(1, 1, 0, 4);
     cluster.elect(1, 10_000);
     (0..100).for_each(|_| cluster.step());
     let now = cluster.now;
     let leader = cluster
-        .members
+        .hosts
         .iter()
-        .find(|(_, member)| member.shard.reports().counts().leading == 1)
+        .find(|(_, host)| host.shard.reports().counts().leading == 1)
         .map(|(node, _)| *node)
         .unwrap();
-    let follower = cluster
-        .members
-        .values_mut()
-        .find(|member| member.shard.reports().counts().leading == 0)
-        .unwrap();
+    let follower =
+        cluster.hosts.values_mut().find(|host| host.shard.reports().counts().leading == 0).unwrap();
     let write = |token, bytes| {
         let operation = Operation::Write(vec![0; bytes].into());
         let request =
@@ -119,10 +116,10 @@ fn forwarded_writes_end_with_the_connection_that_carried_them() {
 #[test]
 fn on_a_loaded_node_the_next_proposal_carries_the_commit() {
     let per_write = |groups: i32| {
-        let mut cluster = Cluster::new(groups, 1_000, 0, 8);
+        let mut cluster = Cluster::new(groups, 1, 0, 8);
         cluster.elect(groups as u64, 10_000);
         let round = |cluster: &mut Cluster| {
-            for Member { shard, inbox, .. } in cluster.members.values_mut() {
+            for Host { shard, inbox, .. } in cluster.hosts.values_mut() {
                 for group in shard.reports().statuses().iter().filter(|it| it.role == Role::Leader)
                 {
                     let (operation, deadline) =
@@ -133,7 +130,7 @@ fn on_a_loaded_node_the_next_proposal_carries_the_commit() {
             }
             cluster.run(25);
             cluster
-                .members
+                .hosts
                 .values()
                 .map(|it| it.shard.reports().counters().messages_sent)
                 .sum::<u64>()

@@ -246,19 +246,19 @@ fn a_primary_that_sleeps_through_a_request_is_replaced() {
 
 #[test]
 fn the_groups_of_a_dead_node_wake_in_portions_and_elect() {
-    let mut cluster = Cluster::new(1_500, 1_000, 10, 7);
+    let mut cluster = Cluster::new(1_500, 1, 10, 7);
     cluster.elect(1_500, 30_000);
     cluster.run(2_500);
-    assert!(cluster.members.values().all(|member| asleep(&member.shard) == 1_500));
+    assert!(cluster.hosts.values().all(|host| asleep(&host.shard) == 1_500));
     cluster.kill_a_leader();
     cluster.elect(1_500, 5_000);
     cluster.run(2_500);
-    let (&node, member) = cluster.members.iter_mut().next().unwrap();
-    assert_eq!(asleep(&member.shard), 1_500);
+    let (&node, host) = cluster.hosts.iter_mut().next().unwrap();
+    assert_eq!(asleep(&host.shard), 1_500);
 
-    let other = (1..=3).map(NodeId).find(|it| *it != node && cluster.members.contains_key(it));
-    cluster.members.retain(|it, _| *it == node);
-    cluster.members.get_mut(&node).unwrap().inbox.push(Input::PeerUp(other.unwrap()));
+    let other = (1..=3).map(NodeId).find(|it| *it != node && cluster.hosts.contains_key(it));
+    cluster.hosts.retain(|it, _| *it == node);
+    cluster.host(node).inbox.push(Input::PeerUp(other.unwrap()));
     cluster.run(100);
-    assert_eq!(asleep(&cluster.members[&node].shard), 1_000);
+    assert_eq!(asleep(&cluster.hosts[&node].shard), 1_000);
 }

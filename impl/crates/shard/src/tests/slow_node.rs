@@ -1,7 +1,7 @@
 //! A node's disk acts on all the groups that it leads.
 
 use super::{
-    NODES, STEP_MS,
+    NODES,
     cluster::Cluster,
     group::{Group, Kind, on},
 };
@@ -12,39 +12,33 @@ use roadstead_store::{Local, Submission, Write, space::Room};
 const SLOW: NodeId = NODES[0];
 
 fn asleep(groups: i32) -> Cluster {
-    let mut cluster = Cluster::new(groups, 1_000, 0, 5);
+    let mut cluster = Cluster::new(groups, 1, 0, 5);
     cluster.elect(groups as u64, 30_000);
     pass(&mut cluster, 3_000, &[], 0);
-    assert!(cluster.members[&SLOW].shard.ctx.sleepers.awake.is_empty());
+    assert!(cluster.hosts[&SLOW].shard.ctx.sleepers.awake.is_empty());
     cluster
 }
 
 fn leading(cluster: &Cluster) -> u64 {
-    cluster.members[&SLOW].shard.reports().counts().leading
+    cluster.hosts[&SLOW].shard.reports().counts().leading
 }
 
 /// Syncs that these nodes begin meanwhile take `sync_ms`.
 fn pass(cluster: &mut Cluster, ms: u64, slow: &[NodeId], sync_ms: u64) {
-    for _ in 0..ms / STEP_MS {
-        cluster.step();
-        for (node, member) in &mut cluster.members {
-            // A round that has just begun ends in a millisecond.
-            let disk = &mut member.disk;
-            if slow.contains(node) && !disk.round.is_empty() && disk.done_at == cluster.now.plus(1)
-            {
-                disk.done_at = cluster.now.plus(sync_ms);
-            }
-        }
+    for (node, host) in &mut cluster.hosts {
+        host.sync_ms = if slow.contains(node) { sync_ms } else { 1 };
     }
+    cluster.run(ms);
 }
 
 /// Writes to one group that `leader` leads.
 fn write(cluster: &mut Cluster, leader: NodeId) {
-    let member = cluster.members.get_mut(&leader).unwrap();
-    let group = member.shard.reports().led_groups("kv")[0].0;
-    let (operation, deadline) = (Operation::Write("a".into()), cluster.now.plus(8_000));
+    let deadline = cluster.now.plus(8_000);
+    let host = cluster.host(leader);
+    let group = host.shard.reports().led_groups("kv")[0].0;
+    let operation = Operation::Write("a".into());
     let request = Request { operation, deadline, reply: ReplyTo::Nobody };
-    member.inbox.push(Input::Local { group, request });
+    host.inbox.push(Input::Local { group, request });
 }
 
 #[test]
@@ -63,7 +57,7 @@ fn a_slow_node_hands_over_its_sleeping_groups_at_a_bounded_pace() {
         pass(&mut cluster, 4_000, &[], 0);
         write(&mut cluster, NODES[1]);
         pass(&mut cluster, 300, &[], 0);
-        assert!(!cluster.members[&SLOW].shard.ctx.disk.is_slow(), "the disk is quick again");
+        assert!(!cluster.hosts[&SLOW].shard.ctx.disk.is_slow(), "the disk is quick again");
     }
 }
 
