@@ -9,7 +9,6 @@ use crate::{
     bug::{self, Bug},
     catalog::{Catalog, Tier},
     engine::breadth::Limits,
-    model::plain_fingerprint,
 };
 use roadstead_spec::{
     archive::{self, Chain, Content, Mark, Object},
@@ -179,6 +178,8 @@ impl Model for Archive {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["tenant", "node", "store"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     /// The first node has written a base of the empty tenant.
     fn initial(&self) -> State {
@@ -308,18 +309,6 @@ impl Model for Archive {
             }
         }
         Ok(Moved::Yes)
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, _: &State, action: Action, after: &State) -> Step {

@@ -9,7 +9,6 @@ use crate::{
     bug::{self, Bug},
     catalog::{Catalog, Tier},
     engine::breadth::Limits,
-    model::plain_fingerprint,
     step::{Step, replica},
 };
 use roadstead_spec::{
@@ -69,6 +68,8 @@ impl Model for Checkpoints {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["apply", "hear", "offer"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         State::default()
@@ -126,18 +127,6 @@ impl Model for Checkpoints {
         };
         let values = || format!("the correct replicas are at checkpoints {:?}", state.reached);
         if holds { Ok(Moved::Yes) } else { Err(Broken { invariant: "I-B7", values: values() }) }
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, _: &State, action: Action, after: &State) -> Step {

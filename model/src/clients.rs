@@ -204,6 +204,8 @@ impl Model for Clients {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["send", "order", "apply", "hear"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         State::default()
@@ -291,14 +293,6 @@ impl Model for Clients {
         members[LIAR + 1..].sort_unstable();
         let progress = requests.each_ref().map(discriminant);
         plain_fingerprint(&(progress, before_read, log, table, results, members))
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, _: &State, action: Action, after: &State) -> Step {

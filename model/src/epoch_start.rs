@@ -9,7 +9,6 @@ use crate::{
     bug::{self, Bug},
     catalog::{Catalog, Tier},
     engine::breadth::Limits,
-    model::plain_fingerprint,
     pbft::check::holds,
 };
 use roadstead_spec::{
@@ -185,6 +184,8 @@ impl Model for EpochStart {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["receive", "begin", "sync", "restart"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         let disk = Disk { epoch: 0, hard: Hard::FIRST, last: 0, signed: Default::default() };
@@ -255,18 +256,6 @@ impl Model for EpochStart {
         }
         state.check()?;
         Ok(if *state == before { Moved::No } else { Moved::Yes })
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

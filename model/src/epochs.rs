@@ -15,7 +15,7 @@ mod state;
 
 pub use bounds::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use bounds::Bounds;
 use check::{Reach, require};
 use decisions::Decisions;
@@ -314,6 +314,8 @@ impl Model for Epochs {
     type Action = (usize, Event);
 
     const KINDS: &'static [&'static str] = &["operate", "order", "catch up", "hand over", "fault"];
+    const INVARIANTS: &'static [Invariant] = check::INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = check::SOMETIMES;
 
     fn initial(&self) -> State {
         State::founded()
@@ -348,18 +350,6 @@ impl Model for Epochs {
         self.certify(state)?;
         check::copies(state)?;
         Ok(Moved::Yes)
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        check::INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        check::SOMETIMES
     }
 
     fn legend(&self) -> String {

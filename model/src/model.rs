@@ -21,6 +21,11 @@ pub trait Model: Send + Sync + 'static {
 
     /// Names of the kinds of actions. A walk draws a weight for each of them (swarm testing).
     const KINDS: &'static [&'static str];
+    /// What must hold.
+    const INVARIANTS: &'static [Invariant];
+    /// What must be reached for the invariants to mean something; bit `n` of [`Seen`] is the
+    /// `n`-th.
+    const SOMETIMES: &'static [Sometimes];
 
     /// Where it begins.
     fn initial(&self) -> Self::State;
@@ -44,15 +49,11 @@ pub trait Model: Send + Sync + 'static {
     ) -> Result<Moved, Broken>;
 
     /// A fingerprint that is the same for two states exactly when they differ only in how members
-    /// (and groups) are named: the canonical state's. Exact but for collisions of 64 bits.
-    fn fingerprint(&self, state: &Self::State) -> u64;
-
-    /// What must hold.
-    fn invariants(&self) -> &'static [Invariant];
-
-    /// What must be reached for the invariants to mean something; bit `n` of [`Seen`] is the
-    /// `n`-th.
-    fn sometimes(&self) -> &'static [Sometimes];
+    /// (and groups) are named: the canonical state's. Exact but for collisions of 64 bits. By
+    /// default nothing is interchangeable.
+    fn fingerprint(&self, state: &Self::State) -> u64 {
+        plain_fingerprint(state)
+    }
 
     /// What an action did: who acted, what happened, what changed.
     fn describe(&self, before: &Self::State, action: Self::Action, after: &Self::State) -> Step;
@@ -157,7 +158,7 @@ pub struct Sometimes {
     pub twin_of: &'static [&'static str],
 }
 
-/// Which reachability properties were seen: bit `n` is the `n`-th of [`Model::sometimes`].
+/// Which reachability properties were seen: bit `n` is the `n`-th of [`Model::SOMETIMES`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seen(pub u64);
 

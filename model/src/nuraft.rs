@@ -9,7 +9,6 @@ use crate::{
     bug::{self, Bug},
     catalog::{Catalog, Tier},
     engine::breadth::Limits,
-    model::plain_fingerprint,
 };
 use roadstead_spec::{
     EntryId, Index, Term,
@@ -115,6 +114,8 @@ impl Model for Learner {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["servers", "learner"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         State::default()
@@ -175,18 +176,6 @@ impl Model for Learner {
         let newest = state.servers.iter().rfind(|it| it.leads.is_some());
         check(newest.is_none_or(|it| it.log.starts_with(&state.copied)), "I-G1", state)?;
         Ok(if *state == before { Moved::No } else { Moved::Yes })
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

@@ -9,7 +9,6 @@ use crate::{
     bug::{self, Bug},
     catalog::{Catalog, Tier},
     engine::breadth::Limits,
-    model::plain_fingerprint,
 };
 use roadstead_spec::{
     NodeId,
@@ -175,6 +174,8 @@ impl Model for Rollback {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["disk", "network", "fault"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         let mut state = State::default();
@@ -268,18 +269,6 @@ impl Model for Rollback {
             }
         }
         Ok(Moved::Yes)
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, _: &State, action: Action, after: &State) -> Step {

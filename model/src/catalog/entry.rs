@@ -134,11 +134,11 @@ impl ModelEntry {
         model: W,
     ) -> &mut Configuration {
         assert!(
-            model.invariants().len() <= PROPERTIES_MAX,
+            W::INVARIANTS.len() <= PROPERTIES_MAX,
             "{name}: {PROPERTIES_MAX} invariants at most"
         );
         assert!(
-            model.sometimes().len() <= PROPERTIES_MAX,
+            W::SOMETIMES.len() <= PROPERTIES_MAX,
             "{name}: {PROPERTIES_MAX} reachability properties at most"
         );
         let limits = Limits::DEFAULT;

@@ -10,7 +10,6 @@ pub use catalog::register;
 
 use crate::{
     Invariant, Model, Moved, Seen, Sometimes, Step,
-    model::plain_fingerprint,
     pbft::{Content, check::holds},
 };
 use roadstead_spec::{
@@ -311,6 +310,8 @@ impl Model for CatchUp {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["agree", "fetch", "claim", "time out"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         let core = pbft::found(NodeId(self.params.members().len() as u32));
@@ -365,18 +366,6 @@ impl Model for CatchUp {
         let before = state.clone();
         (self.take)(self, state, action, seen)?;
         Ok(if *state == before { Moved::No } else { Moved::Yes })
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

@@ -122,6 +122,8 @@ impl Model for Composed {
 
     const KINDS: &'static [&'static str] =
         &["timeout", "propose", "heartbeat", "sync", "flush", "deliver", "break", "stop"];
+    const INVARIANTS: &'static [Invariant] = check::INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = sometimes::SOMETIMES;
 
     fn initial(&self) -> State {
         let groups = usize::from(self.groups);
@@ -215,18 +217,6 @@ impl Model for Composed {
         inputs.check(self, before, state)?;
         check::stands(self, state, seen)?;
         Ok(Moved::Yes)
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        crate::model::plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        check::INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        sometimes::SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

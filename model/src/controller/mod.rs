@@ -293,6 +293,8 @@ impl Model for Controllers {
     type Action = Event;
 
     const KINDS: &'static [&'static str] = &["operator", "controller", "group", "fault", "settle"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         let mut state = State { budget: self.budget, ..State::default() };
@@ -354,18 +356,6 @@ impl Model for Controllers {
         state.budget.spend(event);
         state.deposed.take_if(|_| state.budget.deposed == 0);
         Ok(Moved::Yes)
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &State, event: Event, after: &State) -> Step {

@@ -12,7 +12,7 @@ mod step;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, model::plain_fingerprint};
+use crate::{Invariant, Model, Moved, Seen, Sometimes};
 use roadstead_spec::{
     database::{Found, Resume},
     invariants::Broken,
@@ -188,6 +188,8 @@ impl Model for Database {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["apply", "checkpoint", "snapshot", "crash"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         State {
@@ -243,18 +245,6 @@ impl Model for Database {
         state.take(self, action, seen)?;
         state.check(self, seen)?;
         Ok(if *state == before { Moved::No } else { Moved::Yes })
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> crate::Step {

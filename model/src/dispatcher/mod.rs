@@ -105,6 +105,8 @@ impl Model for Dispatcher {
         "send", "forge", "read", "post", "handle", "register", "take", "stop", "return", "fail",
         "break", "dial",
     ];
+    const INVARIANTS: &'static [Invariant] = check::INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = sometimes::SOMETIMES;
 
     fn initial(&self) -> State {
         State::new(self.budget)
@@ -196,14 +198,6 @@ impl Model for Dispatcher {
 
     fn fingerprint(&self, state: &State) -> u64 {
         state.canonical(self.groups)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        check::INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        sometimes::SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

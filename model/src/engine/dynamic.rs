@@ -90,11 +90,11 @@ impl<W: Model> DynModel for W {
     }
 
     fn invariants(&self) -> &'static [Invariant] {
-        Model::invariants(self)
+        W::INVARIANTS
     }
 
     fn sometimes(&self) -> &'static [Sometimes] {
-        Model::sometimes(self)
+        W::SOMETIMES
     }
 
     fn describe(&self, before: &Opaque, action: &Opaque, after: &Opaque) -> Step {

@@ -76,11 +76,11 @@ struct Erased<W>(Arc<W>);
 
 impl<W: Model> Search for Erased<W> {
     fn invariants(&self) -> &'static [Invariant] {
-        self.0.invariants()
+        W::INVARIANTS
     }
 
     fn sometimes(&self) -> &'static [Sometimes] {
-        self.0.sometimes()
+        W::SOMETIMES
     }
 
     fn breadth(

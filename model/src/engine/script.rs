@@ -101,7 +101,7 @@ pub(super) fn counterexample<W: Model>(model: &W, found: Found<W::Action>) -> Co
     let steps = trace(model, &actions)
         .expect("a model's actions depend on its state alone, in the same order each time");
     let actions = serde_json::to_value(&actions).expect("actions are plain names and numbers");
-    let invariant = model.invariants().iter().find(|it| it.id == broken.invariant);
+    let invariant = W::INVARIANTS.iter().find(|it| it.id == broken.invariant);
     Counterexample {
         invariant: broken.invariant,
         values: broken.values,

@@ -11,7 +11,7 @@ mod turn;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use roadstead_spec::{
     NodeId, Term,
     fence::Witnesses,
@@ -233,6 +233,8 @@ impl Model for Histories {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["client", "timer", "operator", "disk", "network"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> World {
         let founds = |id| id == FOUNDER || self.founding != Founding::Alone;
@@ -322,18 +324,6 @@ impl Model for Histories {
     fn step(&self, world: &mut World, action: Action, seen: &mut Seen) -> Result<Moved, Broken> {
         Turn::new(self, world, action.cut, seen).take(action.what)?;
         Ok(Moved::Yes)
-    }
-
-    fn fingerprint(&self, world: &World) -> u64 {
-        plain_fingerprint(world)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &World, Action { what, cut }: Action, after: &World) -> Step {

@@ -9,9 +9,7 @@ mod catalog;
 
 pub use catalog::register;
 
-use crate::{
-    Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint, pbft::check::holds,
-};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, pbft::check::holds};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     invariants::Broken,
@@ -263,6 +261,8 @@ impl Model for Invitations {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["sign", "assemble", "deliver"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         State::default()
@@ -318,18 +318,6 @@ impl Model for Invitations {
             }
         }
         Ok(Moved::Yes)
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, _: &State) -> Step {

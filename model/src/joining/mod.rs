@@ -10,7 +10,7 @@ mod turn;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     invariants::Broken,
@@ -178,6 +178,8 @@ impl Model for Joining {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["operator", "timer", "network"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> World {
         let founder = |id| Member::empty(NodeId(id), HardState::default(), Index(0));
@@ -225,18 +227,6 @@ impl Model for Joining {
     fn step(&self, world: &mut World, action: Action, seen: &mut Seen) -> Result<Moved, Broken> {
         Turn::new(self, world, action.cut, seen).take(NodeId(action.node), action.what)?;
         Ok(Moved::Yes)
-    }
-
-    fn fingerprint(&self, world: &World) -> u64 {
-        plain_fingerprint(world)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &World, Action { node, what, cut }: Action, after: &World) -> Step {

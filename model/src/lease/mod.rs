@@ -14,7 +14,6 @@ pub use catalog::register;
 
 use crate::{
     Invariant, Model, Moved, Seen, Sometimes,
-    model::plain_fingerprint,
     step::{Step, server},
 };
 use roadstead_spec::{
@@ -132,6 +131,8 @@ impl Model for Lease {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["time", "log", "member"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         let member =
@@ -167,18 +168,6 @@ impl Model for Lease {
         let before = state.clone();
         state.take(&self.decisions, action, seen)?;
         Ok(if *state == before { Moved::No } else { Moved::Yes })
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

@@ -125,6 +125,8 @@ impl Model for Negotiation {
 
     const KINDS: &'static [&'static str] =
         &["start", "dial", "arrive", "end", "request", "answer", "flip", "mix", "break", "boast"];
+    const INVARIANTS: &'static [Invariant] = check::INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = sometimes::SOMETIMES;
 
     fn initial(&self) -> State {
         State::new(self.budget)
@@ -212,18 +214,6 @@ impl Model for Negotiation {
         seen.note_if(sometimes::TWO, state.conns.len() > 1);
         check::stands(state)?;
         Ok(Moved::Yes)
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        crate::model::plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        check::INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        sometimes::SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

@@ -154,6 +154,8 @@ impl Model for PbftModel {
 
     const KINDS: &'static [&'static str] =
         &["propose", "follow", "hear", "leave", "begin", "sync", "crash", "learn"];
+    const INVARIANTS: &'static [Invariant] = check::INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = sometimes::SOMETIMES;
 
     fn initial(&self) -> Group {
         Group::new(&self.bounds)
@@ -189,14 +191,6 @@ impl Model for PbftModel {
 
     fn fingerprint(&self, group: &Group) -> u64 {
         fingerprint::fingerprint(self, group)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        check::INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        sometimes::SOMETIMES
     }
 
     fn describe(&self, before: &Group, action: Action, after: &Group) -> Step {

@@ -16,7 +16,6 @@ pub use catalog::register;
 
 use crate::{
     Invariant, Model, Moved, Seen, Sometimes,
-    model::plain_fingerprint,
     step::{Step, server},
 };
 use roadstead_spec::{
@@ -157,6 +156,8 @@ impl Model for Sleep {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["group", "node", "fault"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         State::new(self.budget)
@@ -215,18 +216,6 @@ impl Model for Sleep {
         }
         state.check(self.decisions, seen)?;
         Ok(Moved::Yes)
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

@@ -113,6 +113,8 @@ impl Model for RaftModel {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = action::KINDS;
+    const INVARIANTS: &'static [Invariant] = invariants::INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = sometimes::SOMETIMES;
 
     fn initial(&self) -> Group {
         let members = (0..usize::from(self.bounds.voters)).map(|at| {
@@ -154,14 +156,6 @@ impl Model for RaftModel {
             None => fingerprint::fingerprint(state),
             Some(_) => fingerprint::hash_in_order(state, &Vec::from_iter(0..state.members.len())),
         }
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        invariants::INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        sometimes::SOMETIMES
     }
 
     fn describe(&self, before: &Group, action: Action, after: &Group) -> Step {

@@ -8,7 +8,7 @@ mod catalog;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use roadstead_spec::{
     EntryId, Index,
     invariants::Broken,
@@ -79,6 +79,8 @@ impl Model for Sessions {
     type Action = Attempt;
 
     const KINDS: &'static [&'static str] = &["client", "liar"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         State::default()
@@ -122,18 +124,6 @@ impl Model for Sessions {
             while state.table.evict(self.bytes).is_some() {}
         }
         Ok(Moved::Yes)
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &State, attempt: Attempt, after: &State) -> Step {

@@ -140,6 +140,8 @@ impl Model for Storage {
         "checkpoint",
         "crash",
     ];
+    const INVARIANTS: &'static [Invariant] = check::INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = sometimes::SOMETIMES;
 
     fn initial(&self) -> State {
         let hard = HardState::new(Term(1), None);
@@ -303,14 +305,6 @@ impl Model for Storage {
 
     fn fingerprint(&self, state: &State) -> u64 {
         check::fingerprint(state, self.groups)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        check::INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        sometimes::SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

@@ -10,7 +10,7 @@ mod step;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use roadstead_spec::{
     GroupId, Incarnation,
     cluster::Intent,
@@ -131,6 +131,8 @@ impl Model for Tenants {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["request", "policy", "fault"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         let mut state = State { budget: self.budget, ..State::default() };
@@ -178,18 +180,6 @@ impl Model for Tenants {
             seen.note_if(LOST, wanted || group.is_rolled_back);
         }
         self.check(state).map(|()| Moved::Yes)
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

@@ -11,7 +11,7 @@ mod step;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step};
 use roadstead_spec::{
     invariants::Broken,
     watch::{Cursor, Source, Window},
@@ -118,6 +118,8 @@ impl Model for Watch {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["client", "member", "window", "watch"];
+    const INVARIANTS: &'static [Invariant] = INVARIANTS;
+    const SOMETIMES: &'static [Sometimes] = SOMETIMES;
 
     fn initial(&self) -> State {
         let (window, cursor, reading) = (Window::after(0), None, None);
@@ -159,18 +161,6 @@ impl Model for Watch {
         state.take(&self.decisions, action, seen)?;
         state.waits_rightly()?;
         Ok(if *state == before { Moved::No } else { Moved::Yes })
-    }
-
-    fn fingerprint(&self, state: &State) -> u64 {
-        plain_fingerprint(state)
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        INVARIANTS
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        SOMETIMES
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

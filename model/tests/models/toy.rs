@@ -60,6 +60,13 @@ impl Model for Toy {
     type Action = Action;
 
     const KINDS: &'static [&'static str] = &["ask", "enter", "leave", "look"];
+    const INVARIANTS: &'static [Invariant] =
+        &[Invariant { id: "T-1", statement: "at most one is inside", source: "Dijkstra 1965" }];
+    const SOMETIMES: &'static [Sometimes] = &[
+        Sometimes { name: "someone is inside", twin_of: &["T-1"] },
+        Sometimes { name: "all are done", twin_of: &["T-1"] },
+        Sometimes { name: "pigs fly", twin_of: &[] },
+    ];
 
     fn initial(&self) -> State {
         State { members: vec![(Place::Idle, 0); self.members] }
@@ -125,18 +132,6 @@ impl Model for Toy {
         let mut hasher = DefaultHasher::new();
         members.hash(&mut hasher);
         hasher.finish()
-    }
-
-    fn invariants(&self) -> &'static [Invariant] {
-        &[Invariant { id: "T-1", statement: "at most one is inside", source: "Dijkstra 1965" }]
-    }
-
-    fn sometimes(&self) -> &'static [Sometimes] {
-        &[
-            Sometimes { name: "someone is inside", twin_of: &["T-1"] },
-            Sometimes { name: "all are done", twin_of: &["T-1"] },
-            Sometimes { name: "pigs fly", twin_of: &[] },
-        ]
     }
 
     fn describe(&self, before: &State, action: Action, after: &State) -> Step {

@@ -119,11 +119,8 @@ pub(crate) fn past<W: Model, T: Teller<W>>(
     let (mut state, mut way) =
         (model.initial(), Way { teller, legs: Vec::new(), actions: Vec::new() });
     for &shows in goals {
-        let sometimes = model
-            .sometimes()
-            .iter()
-            .position(|sometimes| sometimes.name == shows)
-            .map(Goal::Sometimes);
+        let sometimes =
+            W::SOMETIMES.iter().position(|sometimes| sometimes.name == shows).map(Goal::Sometimes);
         let goal =
             sometimes.or_else(|| W::KINDS.iter().position(|kind| *kind == shows).map(Goal::Kind));
         let goal = goal.unwrap_or_else(|| {
