@@ -9,7 +9,7 @@ use crate::{
     bug::{self, Bug},
     catalog::{Catalog, Tier},
     engine::breadth::Limits,
-    pbft::check::holds,
+    violation::holds,
 };
 use roadstead_spec::{
     Index, NodeId, Term,

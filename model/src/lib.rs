@@ -36,6 +36,7 @@ pub mod sessions;
 mod step;
 pub mod storage;
 pub mod tenants;
+mod violation;
 pub mod watch;
 pub mod watermarks;
 

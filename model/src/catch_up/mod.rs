@@ -8,10 +8,7 @@ mod catalog;
 
 pub use catalog::register;
 
-use crate::{
-    Invariant, Model, Moved, Seen, Sometimes, Step,
-    pbft::{Content, check::holds},
-};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, pbft::Content, violation::holds};
 use roadstead_spec::{
     Index, NodeId, Term,
     invariants::Broken,

@@ -6,7 +6,7 @@ use super::{
     sometimes,
     state::{GROUPS, Input, NODES, Node, State, node_id},
 };
-use crate::{Seen, model::Invariant};
+use crate::{Seen, model::Invariant, violation::broken};
 use roadstead_spec::{
     NodeId,
     invariants::{Broken, check_pair, check_state},
@@ -46,10 +46,6 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant::local("I-R9b"),
     Invariant::local("I-N3"),
 ];
-
-fn broken(invariant: &'static str, values: String) -> Broken {
-    Broken { invariant, values }
-}
 
 /// What each member should be given by an action, as an observer knows who knows nothing of ports
 /// and registries.

@@ -1,6 +1,6 @@
 //! The nodes and their Raft groups. A group has one log, of which only the configurations are kept.
 
-use crate::pbft::check::holds;
+use crate::violation::holds;
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
     cluster::{DiskSpace, Group, NodeReport, Observed, Replica},

@@ -5,7 +5,7 @@ use super::{
     cluster::{GROUPS, NODES, Raft, zone},
     state::{Message, State},
 };
-use crate::{Seen, pbft::check::holds};
+use crate::{Seen, violation::holds};
 use roadstead_spec::{
     Index, NodeId,
     cluster::{GroupState, NodeState, Wait},

@@ -4,7 +4,7 @@ use super::{
     Budget, Decisions, Reach,
     cluster::{Cluster, GROUPS, NODES, Raft, position, remove, zone},
 };
-use crate::{Seen, model::plain_fingerprint, pbft::check::holds};
+use crate::{Seen, model::plain_fingerprint, violation::holds};
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{Action, Group, GroupState, Intent, Observed, Operation, Record, Request, decide},

@@ -3,7 +3,7 @@
 use super::{
     Action, Dispatcher, Frame, Full, Link, MAILBOX_MAX, Phase, State, decisions::group_id,
 };
-use crate::model::Invariant;
+use crate::{model::Invariant, violation::broken};
 use roadstead_spec::invariants::Broken;
 
 pub(super) const INVARIANTS: &[Invariant] = &[
@@ -53,10 +53,6 @@ pub(super) const INVARIANTS: &[Invariant] = &[
         source: "impl/crates/net/src/port/session.rs, admit",
     },
 ];
-
-pub(super) fn broken(invariant: &'static str, values: String) -> Broken {
-    Broken { invariant, values }
-}
 
 /// Keeps count of frames: each has one fate, and none vanishes without one.
 pub(super) struct Fates {

@@ -2,12 +2,12 @@
 
 use super::{
     Dispatcher,
-    check::{self, Fates, broken},
+    check::{self, Fates},
     decisions::{Failure, Registration, Stop, group_id},
     sometimes,
     state::{Frame, Life, Link, Local, Phase, State, incarnation},
 };
-use crate::{Moved, Seen};
+use crate::{Moved, Seen, violation::broken};
 use roadstead_spec::invariants::Broken;
 
 impl Dispatcher {

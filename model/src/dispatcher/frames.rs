@@ -2,12 +2,12 @@
 
 use super::{
     Dispatcher, MAILBOX_MAX,
-    check::{self, Fates, broken},
+    check::{self, Fates},
     decisions::{Full, Unrouted, group_id},
     sometimes,
     state::{Frame, Held, Link, Local, Phase, Source, State},
 };
-use crate::{Moved, Seen};
+use crate::{Moved, Seen, violation::broken};
 use roadstead_spec::invariants::Broken;
 
 impl Dispatcher {

@@ -9,7 +9,7 @@ mod catalog;
 
 pub use catalog::register;
 
-use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, pbft::check::holds};
+use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, violation::holds};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     invariants::Broken,

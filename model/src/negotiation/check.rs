@@ -1,7 +1,7 @@
 //! The negotiation's invariants.
 
 use super::state::{ACCEPTOR, Conn, DIALER, End, Phase, Speaks, State, WANTED, features};
-use crate::model::Invariant;
+use crate::{model::Invariant, violation::broken};
 use roadstead_spec::{
     invariants::Broken,
     wire::{
@@ -67,10 +67,6 @@ pub(super) const INVARIANTS: &[Invariant] = &[
         source: "docs/reference/wire.md, negotiation",
     },
 ];
-
-pub(super) fn broken(invariant: &'static str, values: String) -> Broken {
-    Broken { invariant, values }
-}
 
 /// What an end should make of an undamaged connection; `None`: nothing.
 pub(super) fn expected(state: &State, conn: &Conn, place: usize) -> Option<Version> {

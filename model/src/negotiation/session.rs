@@ -2,12 +2,10 @@
 //! NuRaft in few words.
 
 use super::{
-    Negotiation, bytes,
-    check::{self, broken},
-    sometimes,
+    Negotiation, bytes, check, sometimes,
     state::{ACCEPTOR, Conn, DIALER, Half, Phase, Said, Sent, Speaks, State, WANTED},
 };
-use crate::Seen;
+use crate::{Seen, violation::broken};
 use roadstead_spec::{
     NodeId,
     invariants::Broken,

@@ -48,7 +48,7 @@ pub struct Bounds {
 }
 
 /// Four members, two views, one batch; who lies leads the first view.
-const QUICK: Bounds = Bounds {
+pub(super) const QUICK: Bounds = Bounds {
     members: 4,
     liars: &[1],
     views: 2,

@@ -6,7 +6,7 @@ use super::{
     signed::{Lock, is_higher, lock_of, small},
     sometimes, turn,
 };
-use crate::{Invariant, Seen};
+use crate::{Invariant, Seen, violation::holds};
 use roadstead_spec::{
     Term,
     invariants::Broken,
@@ -78,14 +78,6 @@ pub(super) const INVARIANTS: &[Invariant] = &[
         source: "ours",
     },
 ];
-
-pub(crate) fn holds(
-    invariant: &'static str,
-    fact: bool,
-    values: impl FnOnce() -> String,
-) -> Result<(), Broken> {
-    if fact { Ok(()) } else { Err(Broken { invariant, values: values() }) }
-}
 
 /// The invariants of all that was signed.
 pub(super) fn stands(model: &PbftModel, group: &Group, seen: &mut Seen) -> Result<(), Broken> {

@@ -4,10 +4,8 @@
 //! They get there by their own timeouts, complaints and VIEW-CHANGEs. The model assumes only that a
 //! timer expires in each earlier view, and not in that one; the simulation checks the real timers.
 
-use super::{
-    Action, Bounds, Content, Group, PbftModel, check::holds, possible, signed::small, turn,
-};
-use crate::{Moved, Seen};
+use super::{Action, Bounds, Content, Group, PbftModel, possible, signed::small, turn};
+use crate::{Moved, Seen, violation::holds};
 use roadstead_spec::{
     Term,
     invariants::Broken,

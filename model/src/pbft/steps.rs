@@ -15,23 +15,9 @@ pub struct Small {
     pub bounds: Bounds,
 }
 
-const SMALL: Bounds = Bounds {
-    members: 4,
-    liars: &[1],
-    views: 2,
-    length: 1,
-    crashes: 0,
-    timeouts: None,
-    transfers: 0,
-    pace: Pace::AtOnce,
-    commits: true,
-    mixed: false,
-    liveness: false,
-};
-
 /// All of them: a view change, after which batches of both views may be prepared.
 pub const ALL: &[Small] =
-    &[Small { name: "pbft-views", bounds: Bounds { commits: false, ..SMALL } }];
+    &[Small { name: "pbft-views", bounds: Bounds { commits: false, ..super::bounds::QUICK } }];
 
 /// A step from one state to another. States are numbered in the order in which they were found.
 #[derive(Clone, Debug)]

@@ -6,7 +6,7 @@ use super::{
     signed::{Lock, certificate, lock_of, small},
     sometimes,
 };
-use crate::{Moved, Seen};
+use crate::{Moved, Seen, violation::holds};
 use roadstead_spec::{
     Index, NodeId, Term,
     invariants::Broken,
@@ -287,7 +287,7 @@ impl Member {
             moved = true;
         }
         let (written, state) = (self.written(), &self.state);
-        check::holds("I-B13", written.hard == state.hard && written.log == self.log(), || {
+        holds("I-B13", written.hard == state.hard && written.log == self.log(), || {
             format!("R{} has {:?} and {}, and writes {written:?}", state.id, state.hard, self.log())
         })?;
         Ok(moved)
@@ -304,7 +304,7 @@ impl Member {
 
     fn sync(&mut self) -> Result<(), Broken> {
         let Some(write) = self.writes.pop_front() else { return Ok(()) };
-        check::holds("I-B10", write.then.hard.view >= self.disk.hard.view, || {
+        holds("I-B10", write.then.hard.view >= self.disk.hard.view, || {
             format!("R{} goes back from {:?} to {:?}", self.state.id, self.disk, write.then)
         })?;
         self.disk = write.then;

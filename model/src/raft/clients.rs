@@ -4,7 +4,8 @@
 //! Each operation is a client of its own: one that gets no answer may take effect at any later
 //! time, or never. A write's value is its client's number, so that no two writes are alike.
 
-use super::{history::Committed, properties::holds};
+use super::history::Committed;
+use crate::violation::holds;
 use roadstead_spec::{EntryId, Index, invariants::Broken};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
 

@@ -14,10 +14,10 @@ use super::{
     fingerprint::MEMBERS_MAX,
     group::{Live, id_at, place_of},
     names::mix,
-    properties::holds,
     sometimes::Reached,
     turn::{Sending, Turn},
 };
+use crate::violation::holds;
 use roadstead_spec::{
     Index,
     invariants::Broken,

@@ -5,10 +5,11 @@ use super::{
     Answers, Body, Change, Checker, Checkpoint, Job, Pace,
     group::{Asked, Live, Ready, id_at, place_of},
     history::{Committed, History},
-    properties::{self, holds},
+    properties,
     sometimes::Reached,
     turn::Turn,
 };
+use crate::violation::holds;
 use roadstead_spec::{
     EntryId, Index, NodeId,
     invariants::Broken,

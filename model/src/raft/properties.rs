@@ -7,20 +7,12 @@ use super::{
     history::{Committed, History},
     notation,
 };
+use crate::violation::holds;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     invariants::Broken,
     raft::{Config, HardState, LogShape, Message, ReadId, State, TermAt},
 };
-
-/// Shorthand: the invariant holds, or these values break it.
-pub fn holds(
-    invariant: &'static str,
-    fact: bool,
-    values: impl FnOnce() -> String,
-) -> Result<(), Broken> {
-    if fact { Ok(()) } else { Err(Broken { invariant, values: values() }) }
-}
 
 /// I-R1 over all time, Raft paper fig. 3, Election Safety: at most one member ever led a term.
 pub fn one_leader_per_term(history: &mut History, state: &State) -> Result<(), Broken> {

@@ -10,10 +10,10 @@ use super::{
     Answers, Body, Checker, Group, Pace, Packet, RaftModel,
     group::{Live, id_at, place_of},
     history::{Committed, History},
-    properties::{self, holds},
+    properties,
     sometimes::{self, Reached},
 };
-use crate::Seen;
+use crate::{Seen, violation::holds};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     invariants::{Broken, Transition, check_pair, check_transition},

@@ -6,7 +6,7 @@ use super::{
     node::{Done, Member, State, Submission},
     sometimes,
 };
-use crate::{Seen, model::Invariant};
+use crate::{Seen, model::Invariant, violation::broken};
 use roadstead_spec::{EntryId, NodeId, invariants::Broken, raft::Message};
 use std::{
     cmp::Ordering,
@@ -66,10 +66,6 @@ pub(super) const INVARIANTS: &[Invariant] = &[
         source: "docs/design/storage.md",
     },
 ];
-
-pub(super) fn broken(invariant: &'static str, values: String) -> Broken {
-    Broken { invariant, values }
-}
 
 /// A group tells something to others: it must be durable.
 pub(super) fn told(

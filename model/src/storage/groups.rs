@@ -1,14 +1,13 @@
 //! What groups do: vote, append, apply, compact, receive snapshots.
 
 use super::{
-    CANDIDATE, Storage,
-    check::{self, broken},
+    CANDIDATE, Storage, check,
     decisions::Applies,
     disk::{Change, Item, StateItem, changes, id},
     node::{Done, Member, Staging, State, Submission},
     sometimes,
 };
-use crate::Seen;
+use crate::{Seen, violation::broken};
 use roadstead_spec::{
     EntryId, Index,
     invariants::Broken,

@@ -2,12 +2,11 @@
 
 use super::{
     Storage,
-    check::broken,
     disk::{Item, StateItem, States},
     node::{Done, State, Submission},
     sometimes,
 };
-use crate::Seen;
+use crate::{Seen, violation::broken};
 use roadstead_spec::invariants::Broken;
 
 impl Storage {

@@ -2,13 +2,12 @@
 
 use super::{
     Storage,
-    check::broken,
     decisions::LAG_MAX,
     disk::{Data, Disk, Image, Witness},
     node::{Member, Staging, State},
     sometimes,
 };
-use crate::Seen;
+use crate::{Seen, violation::broken};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     invariants::Broken,
