@@ -8,7 +8,7 @@ use roadstead_store::{
     prefix::Purpose,
 };
 use std::{
-    ops::{ControlFlow, Range},
+    ops::{ControlFlow, Deref, Range},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -26,9 +26,10 @@ pub(in crate::sim) fn engines_with(bug: Option<Bug>) -> Engines {
     })
 }
 
+/// A database, or a view of it, which is read as wrongly.
 #[derive(Debug)]
-struct Faulty {
-    inner: Arc<dyn Engine>,
+struct Faulty<R = Arc<dyn Engine>> {
+    inner: R,
     mistake: Mistake,
     commits: AtomicU64,
 }
@@ -136,17 +137,34 @@ impl Engine for Faulty {
     }
 
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
-        Box::new(View { read: self.inner.snapshot(), mistake: self.mistake })
+        Box::new(Faulty { inner: self.inner.snapshot(), mistake: self.mistake, commits: 0.into() })
     }
 }
 
-impl Read for Faulty {
+impl<R: Deref<Target: Read>> Read for Faulty<R> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        get(&*self.inner, self.mistake, space, key)
+        match self.mistake {
+            Mistake::Unread(purpose) if key.first() == Some(&(purpose as u8)) => Ok(None),
+            Mistake::KeysShared => self.inner.get(space, &shared(key)),
+            _ => self.inner.get(space, key),
+        }
     }
 
     fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
-        scan(&*self.inner, self.mistake, space, range, visit)
+        match self.mistake {
+            Mistake::ScanShort => {
+                let mut held: Option<(Bytes, Bytes)> = None;
+                let mut one_behind = |key: &[u8], value: Bytes| {
+                    let before = held.replace((Bytes::copy_from_slice(key), value));
+                    before.map_or(ControlFlow::Continue(()), |(key, value)| visit(&key, value))
+                };
+                self.inner.scan(space, range, &mut one_behind)
+            }
+            Mistake::KeysShared => {
+                self.inner.scan(space, &shared(range.start)..&shared(range.end), visit)
+            }
+            _ => self.inner.scan(space, range, visit),
+        }
     }
 
     fn scan_back(
@@ -155,89 +173,21 @@ impl Read for Faulty {
         range: Range<&[u8]>,
         visit: Visit<'_>,
     ) -> Result<(), EngineError> {
-        scan_back(&*self.inner, self.mistake, space, range, visit)
-    }
-}
-
-/// A view of a database, read as wrongly as the database itself.
-struct View {
-    read: Box<dyn Read + Send + Sync>,
-    mistake: Mistake,
-}
-
-impl Read for View {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        get(&*self.read, self.mistake, space, key)
-    }
-
-    fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
-        scan(&*self.read, self.mistake, space, range, visit)
-    }
-
-    fn scan_back(
-        &self,
-        space: Space,
-        range: Range<&[u8]>,
-        visit: Visit<'_>,
-    ) -> Result<(), EngineError> {
-        scan_back(&*self.read, self.mistake, space, range, visit)
-    }
-}
-
-fn get(
-    read: &dyn Read,
-    mistake: Mistake,
-    space: Space,
-    key: &[u8],
-) -> Result<Option<Bytes>, EngineError> {
-    match mistake {
-        Mistake::Unread(purpose) if key.first() == Some(&(purpose as u8)) => Ok(None),
-        Mistake::KeysShared => read.get(space, &shared(key)),
-        _ => read.get(space, key),
-    }
-}
-
-fn scan(
-    read: &dyn Read,
-    mistake: Mistake,
-    space: Space,
-    range: Range<&[u8]>,
-    visit: Visit<'_>,
-) -> Result<(), EngineError> {
-    match mistake {
-        Mistake::ScanShort => {
-            let mut held: Option<(Bytes, Bytes)> = None;
-            let mut one_behind = |key: &[u8], value: Bytes| {
-                let before = held.replace((Bytes::copy_from_slice(key), value));
-                before.map_or(ControlFlow::Continue(()), |(key, value)| visit(&key, value))
-            };
-            read.scan(space, range, &mut one_behind)
+        match self.mistake {
+            Mistake::ScanBackShort => {
+                let mut is_last = true;
+                let mut but_the_last = |key: &[u8], value: Bytes| match std::mem::take(&mut is_last)
+                {
+                    true => ControlFlow::Continue(()),
+                    false => visit(key, value),
+                };
+                self.inner.scan_back(space, range, &mut but_the_last)
+            }
+            Mistake::KeysShared => {
+                self.inner.scan_back(space, &shared(range.start)..&shared(range.end), visit)
+            }
+            _ => self.inner.scan_back(space, range, visit),
         }
-        Mistake::KeysShared => read.scan(space, &shared(range.start)..&shared(range.end), visit),
-        _ => read.scan(space, range, visit),
-    }
-}
-
-fn scan_back(
-    read: &dyn Read,
-    mistake: Mistake,
-    space: Space,
-    range: Range<&[u8]>,
-    visit: Visit<'_>,
-) -> Result<(), EngineError> {
-    match mistake {
-        Mistake::ScanBackShort => {
-            let mut is_last = true;
-            let mut but_the_last = |key: &[u8], value: Bytes| match std::mem::take(&mut is_last) {
-                true => ControlFlow::Continue(()),
-                false => visit(key, value),
-            };
-            read.scan_back(space, range, &mut but_the_last)
-        }
-        Mistake::KeysShared => {
-            read.scan_back(space, &shared(range.start)..&shared(range.end), visit)
-        }
-        _ => read.scan_back(space, range, visit),
     }
 }
 
