@@ -11,6 +11,7 @@ use serde_json::Value;
 use std::{
     env,
     fs::{self, File},
+    io,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Output, Stdio},
     time::{Duration, Instant},
@@ -20,9 +21,6 @@ use tempfile::TempDir;
 /// What has not happened by then counts as failed. Far longer than anything takes on a machine that
 /// has something else to do as well.
 pub const DEADLINE: Duration = Duration::from_secs(60);
-
-/// The members of every group that the tests configure.
-const MEMBERS: &str = "[1, 2, 3]";
 
 /// A node's folder, address and, while it runs, process.
 pub struct Node {
@@ -51,35 +49,22 @@ pub struct Around {
     open_files: Option<&'static str>,
 }
 
-/// Three nodes, or four with pbft groups. They have a [catalog].
-pub struct Cluster {
-    /// In the order of their ids.
-    pub nodes: Vec<Node>,
-    /// The groups that the methods for waiting look at.
-    pub groups: Vec<i32>,
-    /// The catalog's tables in each configuration.
-    pub(crate) catalog: String,
-    /// The first members of the tenant, if there is one.
-    pub(crate) tenant_members: Vec<u32>,
-    _folder: TempDir,
-}
+impl Around {
+    /// Another program, in a network namespace if one is named.
+    pub fn of(program: PathBuf, network: Option<String>) -> Self {
+        Self { program: Some(program), network, ..Self::default() }
+    }
 
-/// A process that does not outlive the test: killed by its id when dropped. One from
-/// [`Process::spawn`] also ends with its stdin if the test itself is killed.
-pub struct Process(pub Child);
-
-impl Process {
-    /// Starts `roadstead node` with more arguments; its stderr is appended to `log`.
-    pub fn spawn(config: &Path, log: &Path, around: &Around, more: &[&str]) -> Self {
-        let log = File::options().create(true).append(true).open(log).unwrap();
-        let program = &around.program.clone().unwrap_or_else(program);
-        let mut command = match around.within {
-            None if let Some(network) = &around.network => {
+    /// The command that runs the program there, without the program's arguments.
+    pub fn command(&self) -> Command {
+        let program = &self.program.clone().unwrap_or_else(program);
+        let mut command = match self.within {
+            None if let Some(network) = &self.network => {
                 let mut command = Command::new("ip");
                 command.args(["netns", "exec", network]).arg(program);
                 command
             }
-            None => match around.open_files {
+            None => match self.open_files {
                 None => Command::new(program),
                 Some(limit) => {
                     let mut command = Command::new("sh");
@@ -101,9 +86,43 @@ impl Process {
                 command
             }
         };
-        command.envs(around.variables.iter().map(|(name, value)| (name, value)));
+        command.envs(self.variables.iter().map(|(name, value)| (name, value)));
+        command
+    }
+}
+
+/// Three nodes, or four with pbft groups. They have a [catalog].
+pub struct Cluster {
+    /// In the order of their ids.
+    pub nodes: Vec<Node>,
+    /// The groups that the methods for waiting look at.
+    pub groups: Vec<i32>,
+    /// The catalog's tables in each configuration.
+    pub(crate) catalog: String,
+    /// The first members of the tenant, if there is one.
+    pub(crate) tenant_members: Vec<u32>,
+    _folder: TempDir,
+}
+
+/// A process that does not outlive the test: killed by its id when dropped. One from
+/// [`Process::spawn`] also ends with its stdin if the test itself is killed.
+pub struct Process(pub Child);
+
+impl Process {
+    /// Starts `roadstead node` with more arguments; its stderr is appended to `log`.
+    pub fn spawn(config: &Path, log: &Path, around: &Around, more: &[&str]) -> Self {
+        let mut command = around.command();
         command.args(["node", "--exit-with-stdin", "--config"]).arg(config).args(more);
-        Self(command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn().unwrap())
+        Self::start(command, log).unwrap()
+    }
+
+    /// Starts any command in the same way.
+    ///
+    /// # Errors
+    /// The log cannot be opened, or the program cannot be run.
+    pub fn start(mut command: Command, log: &Path) -> io::Result<Self> {
+        let log = File::options().create(true).append(true).open(log)?;
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn().map(Self)
     }
 
     /// Sends it a signal. For SIGSTOP, waits until all its threads have stopped.
@@ -539,7 +558,7 @@ impl Node {
     }
 }
 
-/// With keys the groups are of pbft.
+/// With keys the groups are of pbft and on all nodes; without, on the first three.
 fn config(
     node: &Node,
     catalog: &str,
@@ -556,19 +575,22 @@ fn config(
         node.id, node.endpoint
     );
     for (peer, endpoint) in peers {
-        text.push_str(&format!("\n[[peer]]\nid = {peer}\naddr = \"{endpoint}\"\n"));
-        if let Some(key) = keys.get(*peer as usize - 1) {
-            text.push_str(&format!("key = \"{key}\"\n"));
-        }
+        text += &peer_table(*peer, endpoint, keys.get(*peer as usize - 1));
     }
-    let all = format!("{:?}", Vec::from_iter(1..=keys.len()));
-    let (members, protocol) = if keys.is_empty() { (MEMBERS, "raft") } else { (&*all, "pbft") };
-    for group in groups {
-        text.push_str(&format!(
-            "\n[[group]]\nid = {group}\nmembers = {members}\nconsensus_protocol = \"{protocol}\"\n"
-        ));
-    }
+    let (last, protocol) = if keys.is_empty() { (3, "raft") } else { (keys.len() as u32, "pbft") };
+    text.extend(groups.iter().map(|id| group_table(*id, &Vec::from_iter(1..=last), protocol)));
     text + "\n" + extra + "\n"
+}
+
+/// A `[[peer]]` of a configuration.
+pub fn peer_table(id: u32, endpoint: &str, key: Option<&PublicKey>) -> String {
+    let key = key.map(|key| format!("key = \"{key}\"\n")).unwrap_or_default();
+    format!("\n[[peer]]\nid = {id}\naddr = \"{endpoint}\"\n{key}")
+}
+
+/// A `[[group]]` of a configuration.
+pub fn group_table(id: i32, members: &[u32], protocol: &str) -> String {
+    format!("\n[[group]]\nid = {id}\nmembers = {members:?}\nconsensus_protocol = \"{protocol}\"\n")
 }
 
 fn free_endpoints(count: usize) -> Vec<String> {

@@ -1,4 +1,4 @@
-//! Clusters for the tests in `impl/tests`, on real sockets and disks: [`embedded`] runs the nodes in
+//! Clusters for tests and the nemesis, on real sockets and disks: [`embedded`] runs the nodes in
 //! the test's process, [`cluster`] runs each as a process of `roadstead node`. Every function
 //! panics where the test has failed.
 

@@ -107,16 +107,9 @@ impl Ground {
         shell(&(String::from("set -e\n") + &healed.chain(cut).collect::<String>()))
     }
 
-    /// The command that starts a node's program, without the program.
-    pub(super) fn inside(self, node: u32) -> Vec<String> {
-        match self {
-            Self::Namespaces => ["ip", "netns", "exec"]
-                .map(String::from)
-                .into_iter()
-                .chain([format!("n{node}")])
-                .collect(),
-            Self::Loopback => Vec::new(),
-        }
+    /// The name of a node's network namespace, if it has one.
+    pub(super) fn network(self, node: u32) -> Option<String> {
+        (self == Self::Namespaces).then(|| format!("n{node}"))
     }
 }
 

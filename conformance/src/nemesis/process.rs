@@ -7,6 +7,7 @@ use roadstead::{
     config::{CatalogOptions, ConfigError, NodeConfig, Protocol},
     keys::SecretKey,
 };
+use roadstead_harness::cluster::{Around, Process, group_table, peer_table};
 use rustix::{
     fs::{FallocateFlags, fallocate, statvfs},
     process::{Pid, Signal, kill_process},
@@ -15,7 +16,7 @@ use std::{
     fs::{self, File},
     io,
     path::{Path, PathBuf},
-    process::{Child, Command, ExitStatus, Stdio},
+    process::{Command, ExitStatus},
     time::Duration,
 };
 use tokio::task::spawn_blocking;
@@ -32,8 +33,7 @@ pub(super) struct Node {
     pub(super) id: u32,
     /// Has its configuration, data, log, and the files that say what is wrong with disk and clock.
     folder: PathBuf,
-    program: PathBuf,
-    ground: Ground,
+    around: Around,
     trace: PathBuf,
     /// How often an older copy, or an empty folder with `--replaces`, took the place of its data.
     copies: u32,
@@ -43,7 +43,7 @@ pub(super) struct Node {
     is_wiped: bool,
     /// Preloaded, it tells the node another time.
     fake_time: Option<String>,
-    child: Option<Child>,
+    process: Option<Process>,
 }
 
 /// What all nodes have in common.
@@ -73,14 +73,13 @@ impl Node {
         let node = Self {
             id,
             folder,
-            program: common.program.to_owned(),
-            ground: common.ground,
+            around: Around::of(common.program.to_owned(), common.ground.network(id)),
             trace,
             copies: 0,
             lost: None,
             is_wiped: false,
             fake_time: common.fake_time.clone(),
-            child: None,
+            process: None,
         };
         fs::create_dir_all(node.data()).map_err(Failed::io(node.data()))?;
         node.write("node.toml", &config(id, common))?;
@@ -111,25 +110,15 @@ impl Node {
     }
 
     pub(super) fn runs(&self) -> bool {
-        self.child.is_some()
+        self.process.is_some()
     }
 
     pub(super) fn start(&mut self) -> Result<(), Failed> {
-        let path = self.folder.join("log");
-        let log =
-            File::options().create(true).append(true).open(&path).map_err(Failed::io(&path))?;
         // No peer hears anything of a wiped folder, and its records are another store's.
         let trace = if self.is_wiped { &self.folder.join("wiped") } else { &self.trace };
         let trace = files::older_copy(trace, self.copies);
-        let mut words = self
-            .ground
-            .inside(self.id)
-            .into_iter()
-            .map(PathBuf::from)
-            .chain([self.program.clone()]);
-        let mut command = Command::new(words.next().unwrap_or_default());
+        let mut command = self.around.command();
         command
-            .args(words)
             .arg("nemesis-node")
             .arg("--config")
             .arg(self.folder.join("node.toml"))
@@ -149,27 +138,20 @@ impl Node {
             // Only the wall's clock, as an operator or NTP sets it.
             command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("DONT_FAKE_MONOTONIC", "1");
         }
-        self.child = Some(
-            command
-                .stdin(Stdio::piped())
-                .stdout(Stdio::null())
-                .stderr(log)
-                .spawn()
-                .map_err(Failed::io(&self.program))?,
-        );
+        let program = PathBuf::from(command.get_program());
+        let process = Process::start(command, &self.folder.join("log"));
+        self.process = Some(process.map_err(Failed::io(program))?);
         Ok(())
     }
 
     /// SIGKILL, and the end awaited.
     pub(super) fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill(); // it may have ended by itself
-            let _ = child.wait();
-        }
+        self.process = None;
     }
 
+    /// Unlike [`Process::signal`] it never waits: this thread serves the clients and the wires.
     pub(super) fn signal(&self, signal: Signal) {
-        if let Some(child) = &self.child {
+        if let Some(Process(child)) = &self.process {
             let _ = kill_process(Pid::from_child(child), signal); // it may have ended by itself
         }
     }
@@ -212,15 +194,15 @@ impl Node {
 
     /// Asks it to end in order.
     pub(super) fn ask_to_end(&mut self) {
-        if let Some(child) = &mut self.child {
+        if let Some(Process(child)) = &mut self.process {
             drop(child.stdin.take());
         }
     }
 
     /// How it ended, if it did.
     pub(super) fn ended(&mut self) -> Option<ExitStatus> {
-        let status = self.child.as_mut()?.try_wait().ok()??;
-        self.child = None;
+        let status = self.process.as_mut()?.0.try_wait().ok()??;
+        self.process = None;
         Some(status)
     }
 
@@ -286,12 +268,6 @@ impl Node {
     fn write(&self, name: &str, text: &str) -> Result<(), Failed> {
         let (path, fresh) = (self.folder.join(name), self.folder.join(format!("{name}.fresh")));
         fs::write(&fresh, text).and_then(|()| fs::rename(&fresh, &path)).map_err(Failed::io(path))
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.kill();
     }
 }
 
@@ -361,15 +337,9 @@ fn config(id: u32, common: &Common<'_>) -> String {
     for peer in members.iter().filter(|peer| **peer != id) {
         let face = common.ground.face((id, *peer));
         let address = if common.by_name { names::name_of(face) } else { face.to_string() };
-        text += &format!("\n[[peer]]\nid = {peer}\naddr = \"{address}\"\n");
-        text += &format!("key = \"{}\"\n", secret(*peer).public());
+        text += &peer_table(*peer, &address, Some(&secret(*peer).public()));
     }
-    let group = |id: i32, members: &[u32], protocol: Protocol| {
-        let protocol = protocol.name();
-        format!(
-            "\n[[group]]\nid = {id}\nmembers = {members:?}\nconsensus_protocol = \"{protocol}\"\n"
-        )
-    };
+    let group = |id, members: &[u32], protocol: Protocol| group_table(id, members, protocol.name());
     let founders = common.founder.map_or_else(|| members.clone(), |founder| vec![founder]);
     if founders.contains(&id) {
         text.extend(common.groups.iter().map(|id| group(*id, &founders, common.protocol)));
