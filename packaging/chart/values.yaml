@@ -23,7 +23,7 @@ adminSecret: ""
 # that name to the nodes' certificates. Empty: only client certificates select tenants.
 tenantDomain: ""
 
-# Further keys and tables of node.toml, such as [etcd], [catalog] or [backup].
+# Further keys and tables of node.toml, such as [etcd], [catalog] or [backup]. They override the chart's defaults.
 config: ""
 # Top-level keys for single nodes, such as {"1": 'zone = "a"'}.
 nodeConfig: {}
