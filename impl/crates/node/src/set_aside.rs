@@ -20,13 +20,13 @@ use roadstead_backup::{
     Manifest,
     file::{Record, Writer},
 };
-use roadstead_base::env::fs::{self, File, Mode};
+use roadstead_base::env::fs::{self, File, Replace};
 use roadstead_rt::time::Instant;
 use roadstead_shard::{Millis, Shard};
 use roadstead_spec::GroupId;
-use roadstead_store as store;
 use roadstead_store::{
     GroupRecord, Registry,
+    format::sync_folder,
     space::{Disk, SpaceWatch},
 };
 use std::{
@@ -172,22 +172,19 @@ fn file_name(record: &GroupRecord) -> String {
 fn write_file(path: &Path, reserve: u64, write: impl FnOnce(&mut dyn Write) -> Written) -> Written {
     let (folder, part) = (path.parent().unwrap_or(path), path.with_extension("part"));
     fs::create_dir_all(folder)?;
-    let whole = || -> Written {
-        let file = Bounded { file: fs::open(&part, Mode::Truncate)?, folder, reserve };
-        let mut out = BufWriter::with_capacity(1 << 20, file);
+    let written = fs::replace_with(path, &part, Replace::Synced, |file| -> Written {
+        let mut out = BufWriter::with_capacity(1 << 20, Bounded { file, folder, reserve });
         write(&mut out)?;
-        out.flush()?;
-        Ok(out.get_ref().file.sync_all()?)
-    };
-    whole().inspect_err(|_| drop(fs::remove_file(&part)))?;
-    fs::rename(&part, path)?;
-    folder.ancestors().take(2).try_for_each(store::format::sync_folder)?;
-    Ok(())
+        Ok(out.flush()?)
+    });
+    written.inspect_err(|_| drop(fs::remove_file(&part)))?;
+    // The directory itself may be new.
+    Ok(folder.parent().map_or(Ok(()), sync_folder)?)
 }
 
 /// A file that leaves the disk's reserve to the other groups.
 struct Bounded<'a> {
-    file: File,
+    file: &'a mut File,
     folder: &'a Path,
     reserve: u64,
 }

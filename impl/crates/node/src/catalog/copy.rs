@@ -8,7 +8,7 @@ use crate::Data;
 use parking_lot::Mutex;
 use roadstead_base::{
     catalog::{Catalog, Head},
-    env::fs::{self, Mode},
+    env::fs::{self, Mode, Replace},
 };
 use roadstead_rt::worker;
 use roadstead_spec::{
@@ -106,11 +106,8 @@ impl LocalCopy {
         self.unsaved.lock().room.iter_mut().for_each(|room| *room += line.len());
 
         // It holds password hashes.
-        let temporary = directory.join(FILE).with_extension("new");
-        let _ = fs::remove_file(&temporary);
-        let mut file = fs::open(&temporary, Mode::CreateNew(0o600))?;
-        file.write_all(&line).and_then(|()| file.sync_all())?;
-        fs::rename(temporary, directory.join(FILE)).and_then(|()| fs::sync_dir(directory))
+        let (path, private) = (directory.join(FILE), Replace::SyncedWithMode(0o600));
+        fs::replace_with(&path, &path.with_extension("new"), private, |it| it.write_all(&line))
     }
 }
 

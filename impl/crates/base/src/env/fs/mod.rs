@@ -78,6 +78,17 @@ pub enum Mode {
     CreateNew(u32),
 }
 
+/// How [`replace_with`] writes a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Replace {
+    /// It survives a power cut.
+    Synced,
+    /// Like `Synced`, with these permissions from the first byte on.
+    SyncedWithMode(u32),
+    /// It survives the process. After a power cut it may be incomplete.
+    Unsynced,
+}
+
 /// What a path leads to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -122,12 +133,34 @@ pub fn write(path: impl AsRef<Path>, bytes: impl AsRef<[u8]>) -> io::Result<()> 
 
 /// Replaces the file `name` in a directory, atomically and durably.
 pub fn replace(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let temporary = dir.join(name).with_extension("new");
-    let mut file = open(&temporary, Mode::Truncate)?;
-    file.write_all(bytes)?;
+    let path = dir.join(name);
+    replace_with(&path, &path.with_extension("new"), Replace::Synced, |it| it.write_all(bytes))
+}
+
+/// Replaces a file atomically with what `write` puts into `temporary`, which must be in the same
+/// directory. A failure may leave that file behind.
+pub fn replace_with<E: From<io::Error>>(
+    path: &Path,
+    temporary: &Path,
+    how: Replace,
+    write: impl FnOnce(&mut File) -> Result<(), E>,
+) -> Result<(), E> {
+    let mode = match how {
+        Replace::Synced | Replace::Unsynced => Mode::Truncate,
+        Replace::SyncedWithMode(permissions) => {
+            // A leftover file would keep its own permissions.
+            let _ = remove_file(temporary);
+            Mode::CreateNew(permissions)
+        }
+    };
+    let mut file = open(temporary, mode)?;
+    write(&mut file)?;
+    if how == Replace::Unsynced {
+        return Ok(rename(temporary, path)?);
+    }
     file.sync_all()?;
-    rename(temporary, dir.join(name))?;
-    sync_dir(dir)
+    rename(temporary, path)?;
+    Ok(sync_dir(path.parent().unwrap_or(path))?)
 }
 
 /// Follows symbolic links.
