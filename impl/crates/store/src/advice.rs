@@ -1,4 +1,4 @@
-//! The advice that error messages give an operator whose data folder is lost or damaged.
+//! The advice that error messages give an operator whose data folder is lost, damaged or full.
 //! `impl/tests/process/copies.rs` tests that it works.
 
 /// For a folder of which nobody can say what it has forgotten.
@@ -13,3 +13,7 @@ pub(super) const REPLACE: &str = "move the data directory away, keep it, and sta
 pub const RESET: &str = "stop the node, run `roadstead repair DATA --group N --yes`, and start the node to rebuild \
      this replica from the other members (see \"Lost and damaged disks\" in \
      docs/operate/disks.md)";
+
+/// For a database whose disk is full.
+pub(crate) const FULL: &str = "no space left on the disk; free some space before restarting the \
+    node (nothing acknowledged is lost)";

@@ -2,7 +2,7 @@
 //! nothing that a start would not change, and does not migrate an earlier format.
 
 use super::{
-    format::{self, FolderLock, FormatError, Identity},
+    format::{self, FolderLock, Identity},
     journal::Journal,
     meta, migrate,
     open::{Folder, OpenError},
@@ -68,8 +68,7 @@ pub struct LogReport {
 /// problem in the report.
 pub fn check(dir: &Path) -> Result<Report, OpenError> {
     let folder = Folder(dir);
-    let identity =
-        format::read_identity(dir)?.ok_or_else(|| FormatError::Missing { dir: dir.to_owned() })?;
+    let identity = format::require_identity(dir)?;
     let _lock = FolderLock::take(dir)?;
     let witness = folder.open_witness(identity.store)?;
     let newest = witness.newest();

@@ -157,6 +157,12 @@ pub struct FolderLock {
 }
 
 impl FolderLock {
+    /// Like [`Self::take`], but first creates the directory if it is missing.
+    pub(crate) fn create(dir: &Path) -> Result<Self, FormatError> {
+        fs::create_private_dir(dir).map_err(FormatError::io("create", dir))?;
+        Self::take(dir)
+    }
+
     /// Takes the lock, or says who has it.
     pub fn take(dir: &Path) -> Result<Self, FormatError> {
         let path = dir.join("LOCK");
@@ -264,6 +270,11 @@ pub fn read_identity(dir: &Path) -> Result<Option<Identity>, FormatError> {
     }
 }
 
+/// Like [`read_identity`], for a directory that must have one.
+pub(crate) fn require_identity(dir: &Path) -> Result<Identity, FormatError> {
+    read_identity(dir)?.ok_or_else(|| FormatError::Missing { dir: dir.to_owned() })
+}
+
 /// Writes the identity file, whole or not at all.
 pub(crate) fn write_identity(dir: &Path, identity: &Identity) -> Result<(), FormatError> {
     let path = identity_path(dir);
@@ -281,6 +292,11 @@ pub fn sync_folder(dir: &Path) -> Result<(), FormatError> {
 }
 
 impl Identity {
+    /// That of a new store.
+    pub(crate) const fn new(expected: Expected, store: u128) -> Self {
+        Self { format: FORMAT, cluster: expected.cluster, node: expected.node, store }
+    }
+
     /// Whether the folder is the one that the configuration means.
     pub(crate) fn check(&self, dir: &Path, expected: Expected) -> Result<(), FormatError> {
         let dir = || dir.to_owned();

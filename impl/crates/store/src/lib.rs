@@ -69,7 +69,6 @@ pub use format::{Expected, Identity};
 pub use log_error::LogError;
 pub use log_size::LogSize;
 pub use meta::MetaError;
-pub use open::private_folder;
 pub use open::{OpenError, Seams, Store};
 pub use prefix::Local;
 pub use reader::LogReader;

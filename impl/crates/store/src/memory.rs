@@ -254,11 +254,7 @@ impl Read for View {
     }
 
     fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
-        for (key, value) in self.range(space, range) {
-            if visit(key, value.clone()).is_break() {
-                break;
-            }
-        }
+        let _ = self.range(space, range).try_for_each(|(key, value)| visit(key, value.clone()));
         Ok(())
     }
 
@@ -268,11 +264,8 @@ impl Read for View {
         range: Range<&[u8]>,
         visit: Visit<'_>,
     ) -> Result<(), EngineError> {
-        for (key, value) in self.range(space, range).rev() {
-            if visit(key, value.clone()).is_break() {
-                break;
-            }
-        }
+        let _ =
+            self.range(space, range).rev().try_for_each(|(key, value)| visit(key, value.clone()));
         Ok(())
     }
 }

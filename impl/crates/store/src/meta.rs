@@ -117,10 +117,6 @@ fn put(batch: &mut Batch, key: Bytes, record: &impl Serialize) -> Result<(), Rec
     Ok(())
 }
 
-fn key_of(prefix: Prefix) -> Bytes {
-    prefix.key(&[])
-}
-
 pub(crate) fn put_identity(batch: &mut Batch, identity: &Identity) -> Result<(), RecordError> {
     put(batch, identity_key(), identity)
 }
@@ -144,20 +140,12 @@ pub(crate) fn put_watermarks(
     put(batch, watermarks_key(), record)
 }
 
-/// Releases before 0.4 neither write nor read this record.
-fn get_watermarks(read: &dyn Read) -> Result<watermark::Record, MetaError> {
-    match get(read, &watermarks_key(), || "the record of watermarks".to_owned()) {
-        Err(MetaError::Missing { .. }) => Ok(watermark::Record::default()),
-        found => found,
-    }
-}
-
 pub(crate) fn put_hard(
     batch: &mut Batch,
     local: Local,
     hard: HardState,
 ) -> Result<(), RecordError> {
-    put(batch, key_of(prefix::hard_state(local)), &hard)
+    put(batch, prefix::hard_state(local).key(&[]), &hard)
 }
 
 pub(crate) fn put_snapshot(
@@ -165,7 +153,7 @@ pub(crate) fn put_snapshot(
     local: Local,
     snapshot: &SnapshotMeta,
 ) -> Result<(), RecordError> {
-    let key = key_of(prefix::snapshot_meta(local));
+    let key = prefix::snapshot_meta(local).key(&[]);
     let SnapshotMeta { base, state_epoch, configs, history } = snapshot;
     let fields = (base, state_epoch, configs, history);
     if configs.is_empty() {
@@ -184,16 +172,13 @@ pub(crate) struct Kept {
 }
 
 pub(crate) fn put_kept(batch: &mut Batch, local: Local, kept: &Kept) -> Result<(), RecordError> {
-    put(batch, key_of(prefix::kept(local)), kept)
+    put(batch, prefix::kept(local).key(&[]), kept)
 }
 
 /// `None` if the protocol never kept anything.
 pub(crate) fn get_kept(read: &dyn Read, record: &GroupRecord) -> Result<Option<Kept>, MetaError> {
     let what = || format!("the consensus protocol state of group {}", record.group);
-    match get(read, prefix::kept(record.local).as_slice(), what) {
-        Err(MetaError::Missing { .. }) => Ok(None),
-        found => found.map(Some),
-    }
+    find(read, prefix::kept(record.local).as_slice(), what)
 }
 
 fn members_key(local: Local) -> Bytes {
@@ -206,17 +191,14 @@ pub(crate) fn put_members(batch: &mut Batch, local: Local, it: &Bytes) -> Result
 
 /// See [`super::submission::Write::KeepMembers`].
 pub(crate) fn get_members(read: &dyn Read, of: &GroupRecord) -> Result<Option<Bytes>, MetaError> {
-    match get(read, &members_key(of.local), || format!("the members of group {}", of.group)) {
-        Err(MetaError::Missing { .. }) => Ok(None),
-        found => found.map(Some),
-    }
+    find(read, &members_key(of.local), || format!("the members of group {}", of.group))
 }
 
 fn delete_group(batch: &mut Batch, local: Local) {
     batch.delete(Space::Meta, record_key(local));
-    batch.delete(Space::Meta, key_of(prefix::hard_state(local)));
-    batch.delete(Space::Meta, key_of(prefix::snapshot_meta(local)));
-    batch.delete(Space::Meta, key_of(prefix::kept(local)));
+    batch.delete(Space::Meta, prefix::hard_state(local).key(&[]));
+    batch.delete(Space::Meta, prefix::snapshot_meta(local).key(&[]));
+    batch.delete(Space::Meta, prefix::kept(local).key(&[]));
     batch.delete(Space::Meta, members_key(local));
 }
 
@@ -276,16 +258,22 @@ pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), Recor
     }
 }
 
-pub(super) fn get<T: DeserializeOwned>(
+/// A record that may be absent.
+fn find<T: DeserializeOwned>(
     read: &dyn Read,
     key: &[u8],
     what: impl FnOnce() -> String,
+) -> Result<Option<T>, MetaError> {
+    let decoded = read.get(Space::Meta, key)?.map(|value| record::decode(key, &value));
+    decoded.transpose().map_err(|source| MetaError::Damaged { what: what(), source })
+}
+
+pub(super) fn get<T: DeserializeOwned>(
+    read: &dyn Read,
+    key: &[u8],
+    what: impl Fn() -> String,
 ) -> Result<T, MetaError> {
-    match read.get(Space::Meta, key)? {
-        None => Err(MetaError::Missing { what: what() }),
-        Some(value) => record::decode(key, &value)
-            .map_err(|source| MetaError::Damaged { what: what(), source }),
-    }
+    find(read, key, &what)?.ok_or_else(|| MetaError::Missing { what: what() })
 }
 
 pub(crate) fn get_identity(read: &dyn Read) -> Result<Identity, MetaError> {
@@ -329,11 +317,11 @@ pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored)
     let mut stored = Stored {
         last_local: get(read, &last_local_key(), || "the last local replica number".to_owned())?,
         boots: get(read, &boots_key(), || "the record of node restarts".to_owned())?,
-        addresses: match get(read, &addresses_key(), || "the addresses of nodes".to_owned()) {
-            Err(MetaError::Missing { .. }) => Default::default(),
-            found => found?,
-        },
-        watermarks: get_watermarks(read)?,
+        addresses: find(read, &addresses_key(), || "the addresses of nodes".to_owned())?
+            .unwrap_or_default(),
+        // Releases before 0.4 neither write nor read this record.
+        watermarks: find(read, &watermarks_key(), || "the record of watermarks".to_owned())?
+            .unwrap_or_default(),
         ..Stored::default()
     };
     let mut records: Vec<GroupRecord> = Vec::new();

@@ -10,7 +10,7 @@
 use super::{
     format::{self, Expected, FolderLock, FormatError, Identity},
     meta, migrate,
-    open::{self, Engines, Folder, OpenError, Store, private_folder},
+    open::{self, Engines, Folder, OpenError, Store},
     overlay::Overlay,
     reader::LogReader,
     recover::{self, OpenedGroup},
@@ -96,7 +96,7 @@ impl Reservation {
         let existed = fs::exists(dir).map_err(FormatError::io("read", dir))?;
         // Also before the lock, whose file must not appear in another program's directory.
         check_unused(dir)?;
-        private_folder(dir).map_err(FormatError::io("create", dir))?;
+        fs::create_private_dir(dir).map_err(FormatError::io("create", dir))?;
         let lock = FolderLock::take(dir).inspect_err(|error| {
             // The marker needs no data block, and keeps a node from starting once space is free.
             if matches!(error, FormatError::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull) {

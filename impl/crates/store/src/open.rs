@@ -8,7 +8,7 @@ pub(crate) use examined::Examined;
 use super::{
     advice::REPLACE,
     format,
-    format::{Expected, FORMAT, FolderLock, FormatError, Identity},
+    format::{Expected, FolderLock, FormatError, Identity},
     journal,
     journal::JournalError,
     ledger::Clash,
@@ -256,8 +256,7 @@ impl Store {
         expected: Expected,
         engines: &Engines,
     ) -> Result<Self, OpenError> {
-        private_folder(dir).map_err(FormatError::io("create", dir))?;
-        let lock = FolderLock::take(dir)?;
+        let lock = FolderLock::create(dir)?;
         super::offline::mark_used(dir)?;
         Ok(Self { lock: Some(lock), ..Self::open_locked(dir, expected, engines)? })
     }
@@ -293,8 +292,7 @@ impl Store {
     /// # Errors
     /// When there is another folder in that place.
     pub fn replace(dir: &Path, expected: Expected, store: u128) -> Result<(), OpenError> {
-        private_folder(dir).map_err(FormatError::io("create", dir))?;
-        let _lock = FolderLock::take(dir)?;
+        let _lock = FolderLock::create(dir)?;
         match format::read_identity(dir)? {
             Some(found) if found.store == store => Ok(()),
             Some(found) => Err(OpenError::InTheWay { found: found.store }),
@@ -323,22 +321,13 @@ impl Store {
     /// Opens a store over engines and files of the caller, and makes it if the log database is
     /// empty and the witness blank.
     pub fn open_with(seams: Seams, expected: Expected) -> Result<Self, OpenError> {
-        Self::over(seams, expected, false)
-    }
-
-    fn over(seams: Seams, expected: Expected, forgot: bool) -> Result<Self, OpenError> {
         let Seams { log, state, witness, fresh_store, start } = seams;
         let mut first = [0];
         witness.read_at(0, &mut first).map_err(WitnessError::from)?;
         let (identity, witness) = match meta::get_identity(&*log) {
             Err(MetaError::Missing { .. }) if first == [0] => {
-                let identity = Identity {
-                    format: FORMAT,
-                    cluster: expected.cluster,
-                    node: expected.node,
-                    store: fresh_store,
-                };
-                (identity, initialise(&*log, witness, &identity, forgot)?)
+                let identity = Identity::new(expected, fresh_store);
+                (identity, initialise(&*log, witness, &identity, false)?)
             }
             // The witness is there, the identity is not: everything was lost.
             Err(MetaError::Missing { .. }) => {
@@ -435,8 +424,7 @@ pub(crate) fn create(
                 .map_err(FormatError::io("remove the partially created database", &place))?;
         }
     }
-    let identity =
-        Identity { format: FORMAT, cluster: expected.cluster, node: expected.node, store };
+    let identity = Identity::new(expected, store);
     let log = SegmentEngine::create(&folder.log())?;
     drop(Engines::default().open_state(&folder.state())?);
     let file = DiskFile::create(&folder.witness()).map_err(WitnessError::from)?;
@@ -444,11 +432,6 @@ pub(crate) fn create(
     format::sync_folder(folder.0)?;
     format::write_identity(folder.0, &identity)?;
     Ok(identity)
-}
-
-/// A folder that only this user may look into; one that is there already stays as it is.
-pub fn private_folder(dir: &Path) -> io::Result<()> {
-    fs::create_private_dir(dir)
 }
 
 /// A number that nobody else has or guesses.

@@ -5,7 +5,7 @@
 
 use super::{
     format::{self, Expected, FolderLock, FormatError},
-    open::{self, Folder, OpenError, private_folder},
+    open::{self, Folder, OpenError},
 };
 use roadstead_base::env::fs;
 use std::{io, path::Path};
@@ -28,14 +28,13 @@ pub enum Found {
 
 /// Creates the data directory of a node that has never run.
 pub fn create(dir: &Path) -> io::Result<()> {
-    private_folder(dir)?;
+    fs::create_private_dir(dir)?;
     fs::write(dir.join(MARKER), MARKER_TEXT)
 }
 
 /// Creates the store with this id, unless the directory holds a store already.
 pub fn prepare(dir: &Path, expected: Expected, store: u128) -> Result<Found, OpenError> {
-    private_folder(dir).map_err(FormatError::io("create", dir))?;
-    let _lock = FolderLock::take(dir)?;
+    let _lock = FolderLock::create(dir)?;
     let marker = dir.join(MARKER);
     let has_marker = fs::exists(&marker).map_err(FormatError::io("read", &marker))?;
     let found = match format::read_identity(dir)? {

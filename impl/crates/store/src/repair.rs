@@ -9,29 +9,20 @@
 //! `roadstead repair DATA --group N`: discards the folder's data of one group, which then catches
 //! up from its other members.
 
-#![expect(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "repairs are never simulated"
-)]
-
 use super::{
     check::{GroupReport, Report, check},
-    format::{self, Expected, FolderLock, FormatError},
+    format::{self, Expected, FolderLock},
     journal::{Damage, JournalError, Verdict},
     migrate,
     open::{Folder, OpenError, Store},
     submission::{Submission, Write},
 };
+use roadstead_base::env::fs::{self, Mode};
 use roadstead_spec::{GroupId, Incarnation};
 use std::{
-    fs::{self, OpenOptions},
     io::{self, Read, Seek, SeekFrom},
     path::{Path, PathBuf},
 };
-
-/// Bytes of backup that are copied at once.
-const COPY_BYTES: usize = 1 << 20;
 
 /// What a repair would do, or has done.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,9 +68,7 @@ pub enum RepairError {
 /// When the folder cannot be looked at, when the damage is not repairable, or when cutting fails.
 pub fn repair(dir: &Path, yes: bool) -> Result<Option<Repair>, RepairError> {
     let folder = Folder(dir);
-    let identity = format::read_identity(dir)
-        .and_then(|found| found.ok_or_else(|| FormatError::Missing { dir: dir.to_owned() }));
-    let identity = identity.map_err(OpenError::from)?;
+    let identity = format::require_identity(dir).map_err(OpenError::from)?;
     let _lock = FolderLock::take(dir).map_err(OpenError::from)?;
     let witness = folder.open_witness(identity.store).map_err(OpenError::from)?;
     let witnessed = witness.newest().batch;
@@ -102,16 +91,21 @@ pub fn repair(dir: &Path, yes: bool) -> Result<Option<Repair>, RepairError> {
         }
     };
     let Damage { file, offset, .. } = damage;
-    let length =
-        fs::metadata(&file).map_err(|source| RepairError::Io { path: file.clone(), source })?.len();
+    let failed = |source| RepairError::Io { path: file.clone(), source };
+    let length = fs::open(&file, Mode::Read).and_then(|it| it.size()).map_err(failed)?;
     let name =
         file.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
     let backup = dir.join(format!("cut-from-{name}-at-{offset}"));
-    let repair = Repair { bytes: length - offset, file, offset, backup, last_batch, witnessed };
+    let repair = Repair {
+        bytes: length - offset,
+        file: file.clone(),
+        offset,
+        backup,
+        last_batch,
+        witnessed,
+    };
     if yes {
-        repair
-            .carry_out()
-            .map_err(|source| RepairError::Io { path: repair.file.clone(), source })?;
+        repair.carry_out(dir).map_err(failed)?;
     }
     Ok(Some(repair))
 }
@@ -156,17 +150,13 @@ pub fn reset_group(dir: &Path, group: GroupId, yes: bool) -> Result<GroupReport,
 
 impl Repair {
     /// Saves the tail, makes the copy durable, then cuts.
-    fn carry_out(&self) -> io::Result<()> {
-        let mut journal = OpenOptions::new().read(true).write(true).open(&self.file)?;
+    fn carry_out(&self, dir: &Path) -> io::Result<()> {
+        let mut journal = fs::open(&self.file, Mode::Update)?;
         journal.seek(SeekFrom::Start(self.offset))?;
-        let backup =
-            OpenOptions::new().write(true).create(true).truncate(true).open(&self.backup)?;
-        let mut tail = io::BufReader::with_capacity(COPY_BYTES, &journal).take(self.bytes);
-        io::copy(&mut tail, &mut &backup)?;
+        let mut backup = fs::open(&self.backup, Mode::Truncate)?;
+        io::copy(&mut (&mut journal).take(self.bytes), &mut backup)?;
         backup.sync_all()?;
-        if let Some(folder) = self.backup.parent() {
-            fs::File::open(folder)?.sync_all()?;
-        }
+        fs::sync_dir(dir)?;
         journal.set_len(self.offset)?;
         journal.sync_all()
     }

@@ -28,6 +28,7 @@ use self::{
     view::View,
     writer::Writer,
 };
+use crate::advice::FULL;
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::{
@@ -249,8 +250,6 @@ impl Shared {
 }
 
 fn error(what: &'static str, dir: &Path, source: io::Error) -> EngineError {
-    const FULL: &str = "no space left on the disk; free some space before restarting the node (nothing \
-         acknowledged is lost)";
     let source = match source.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => FULL.into(),
         _ => source.into(),

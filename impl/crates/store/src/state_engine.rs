@@ -25,7 +25,10 @@ use self::{
     garbage::Upkeep,
     writer::Writer,
 };
-use crate::{advice::REPLACE, space::Disk};
+use crate::{
+    advice::{FULL, REPLACE},
+    space::Disk,
+};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use roadstead_base::{
@@ -180,8 +183,6 @@ fn check_change(change: &Change) -> fjall::Result<()> {
 
 /// An error of fjall, in words that tell an operator what to do.
 pub(crate) fn error(what: &'static str, path: &Path, source: fjall::Error) -> EngineError {
-    const FULL: &str = "no space left on the disk; free some space before restarting the node \
-        (nothing acknowledged is lost)";
     const FAILED: &str = "an earlier background write failed, and the log has its cause; check \
         that the disk works and has free space (nothing acknowledged is lost)";
     let causes = std::iter::successors(Some::<&dyn Error>(&source), |it| (*it).source());

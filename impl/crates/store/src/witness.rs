@@ -97,12 +97,6 @@ pub struct Witness {
     slot: usize,
 }
 
-enum Slot {
-    Blank,
-    Damaged,
-    Valid(u128, Mark),
-}
-
 impl Witness {
     /// A new witness in an empty, zero-written file.
     pub fn create(mut file: Box<dyn WitnessFile>, store: u128) -> Result<Self, WitnessError> {
@@ -115,16 +109,14 @@ impl Witness {
     pub fn open(file: Box<dyn WitnessFile>, store: u128) -> Result<Self, WitnessError> {
         let mut newest: Option<(Mark, usize)> = None;
         for slot in 0..2 {
-            let mut content = [0; CONTENT + 4];
-            file.read_at((slot * SLOT_BYTES) as u64, &mut content)?;
-            match decode(&content) {
+            match read_slot(&*file, slot)? {
                 // The older slot of a young folder is blank; a crash while writing leaves a damaged
                 // one. The other one testifies.
-                Slot::Blank | Slot::Damaged => {}
-                Slot::Valid(found, _) if found != store => {
+                None => {}
+                Some((found, _)) if found != store => {
                     return Err(WitnessError::OtherStore { expected: store, found });
                 }
-                Slot::Valid(_, mark) => newest = newest.max(Some((mark, slot))),
+                Some((_, mark)) => newest = newest.max(Some((mark, slot))),
             }
         }
         let (newest, slot) = newest.ok_or(WitnessError::Damaged)?;
@@ -150,11 +142,14 @@ impl Witness {
 /// Whether a slot of any store remembers a batch: the folder was in use. (A used file always has a
 /// good slot.)
 pub(crate) fn was_used(file: &dyn WitnessFile) -> bool {
-    (0..2).any(|slot| {
-        let mut content = [0; CONTENT + 4];
-        let read = file.read_at((slot * SLOT_BYTES) as u64, &mut content);
-        read.is_ok() && matches!(decode(&content), Slot::Valid(_, Mark { batch: 1.., .. }))
-    })
+    (0..2).any(|slot| matches!(read_slot(file, slot), Ok(Some((_, Mark { batch: 1.., .. })))))
+}
+
+/// The store id and the mark, unless the slot is blank or damaged.
+fn read_slot(file: &dyn WitnessFile, slot: usize) -> io::Result<Option<(u128, Mark)>> {
+    let mut content = [0; CONTENT + 4];
+    file.read_at((slot * SLOT_BYTES) as u64, &mut content)?;
+    Ok(decode(&content))
 }
 
 fn encode(store: u128, mark: Mark) -> Vec<u8> {
@@ -169,26 +164,19 @@ fn encode(store: u128, mark: Mark) -> Vec<u8> {
     slot
 }
 
-fn decode(slot: &[u8; CONTENT + 4]) -> Slot {
-    if slot.iter().all(|byte| *byte == 0) {
-        return Slot::Blank;
-    }
+fn decode(slot: &[u8; CONTENT + 4]) -> Option<(u128, Mark)> {
     let has_start = !slot.starts_with(&MAGIC_1);
-    let slot = slot.get(..slot.len() - if has_start { 0 } else { 8 }).unwrap_or_default();
-    let Some((content, crc)) = slot.split_last_chunk::<4>() else { return Slot::Damaged };
-    let (Some(magic), Some(rest)) = (content.get(..8), content.get(8..)) else {
-        return Slot::Damaged;
-    };
-    if (has_start && magic != MAGIC) || checksum(&[], content) != u32::from_le_bytes(*crc) {
-        return Slot::Damaged;
+    let slot = slot.get(..slot.len() - if has_start { 0 } else { 8 })?;
+    let (content, crc) = slot.split_last_chunk::<4>()?;
+    let (magic, rest) = content.split_first_chunk::<8>()?;
+    if (has_start && *magic != MAGIC) || checksum(&[], content) != u32::from_le_bytes(*crc) {
+        return None;
     }
-    let Some((store, rest)) = rest.split_first_chunk::<16>() else { return Slot::Damaged };
-    let mut numbers = rest
-        .chunks_exact(8)
-        .map(|chunk| chunk.iter().rev().fold(0u64, |number, byte| number << 8 | u64::from(*byte)));
-    let mut next = || numbers.next().unwrap_or_default();
-    let (boot, start) = (next(), if has_start { next() } else { 0 });
-    Slot::Valid(u128::from_le_bytes(*store), Mark { boot, start, batch: next(), digest: next() })
+    let (store, rest) = rest.split_first_chunk::<16>()?;
+    let mut numbers = rest.as_chunks().0.iter().copied().map(u64::from_le_bytes);
+    let (boot, start) = (numbers.next()?, if has_start { numbers.next()? } else { 0 });
+    let mark = Mark { boot, start, batch: numbers.next()?, digest: numbers.next()? };
+    Some((u128::from_le_bytes(*store), mark))
 }
 
 #[cfg(test)]
