@@ -98,7 +98,7 @@ pub mod cli {
 pub mod cluster {
     #[doc(inline)]
     pub use {
-        roadstead_base::catalog::{Applied, Head, Lineage, Progress},
+        roadstead_api::catalog::{Applied, Head, Lineage, Progress},
         roadstead_spec::cluster::{
             Action, NewGroups, Operation, Operator, Presence, Request, Task, Wait,
         },
@@ -109,7 +109,7 @@ pub mod cluster {
 pub mod tenant {
     #[doc(inline)]
     pub use {
-        roadstead_base::tenants::{TenantInfo, TenantList, TenantResponse},
+        roadstead_api::tenants::{TenantInfo, TenantList, TenantResponse},
         roadstead_spec::{
             cluster::{
                 Certificate, Limit, TenantChange, TenantRefusal, TenantRequest, TenantSettings,
@@ -126,7 +126,7 @@ pub mod tenant {
 /// The JSON of the admin API.
 pub mod api {
     #[doc(inline)]
-    pub use roadstead_base::api_types as types;
+    pub use roadstead_api::types;
 }
 
 #[doc(inline)]

@@ -13,7 +13,7 @@ use roadstead::{
     cluster::Request,
     tenant::{TenantInfo, TenantResponse, TenantSettings},
 };
-use roadstead_base::catalog::Listing;
+use roadstead_api::catalog::Listing;
 use roadstead_command::connector::Connector;
 use std::{error::Error, io, sync::OnceLock, time::Duration};
 use tokio::time::timeout;

@@ -30,7 +30,8 @@ fn the_shard_reaches_no_runtime_network_or_service() {
 /// Clippy cannot tell the two forms of the macro apart.
 #[test]
 fn no_select_in_a_node_draws_from_tokios_own_generator() {
-    let crates = ["backup", "client", "etcd", "http", "net", "node", "server"];
+    let crates =
+        ["backup", "client", "cluster", "etcd", "http", "net", "node", "server", "service-api"];
     let (mut paths, mut selects) =
         (Vec::from(crates.map(|it| root().join(format!("impl/crates/{it}/src")))), 0);
     while let Some(path) = paths.pop() {

@@ -30,7 +30,7 @@ fn error_codes_have_their_http_status() {
         assert_eq!(code.http_status().to_string(), row[1], "{code:?}");
         format!("{code:?}")
     });
-    assert_same(listed, variants("impl/crates/base/src/api_types.rs", "ErrorCode"));
+    assert_same(listed, variants("impl/crates/api/src/types.rs", "ErrorCode"));
 }
 
 #[test]

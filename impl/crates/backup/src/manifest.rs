@@ -1,6 +1,6 @@
 //! What a backup knows about the rest of its cluster, and therefore what it lacks.
 
-use roadstead_base::catalog::{Catalog, Head};
+use roadstead_api::catalog::{Catalog, Head};
 use roadstead_spec::cluster::{Record, Settings};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

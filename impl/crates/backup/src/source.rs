@@ -14,7 +14,8 @@ use super::{
     old_formats,
 };
 use bytes::Bytes;
-use roadstead_base::{catalog::Catalog, env::fs};
+use roadstead_api::catalog::Catalog;
+use roadstead_base::env::fs;
 use roadstead_kv::restore::Opening;
 use roadstead_spec::{
     cluster::Tenant,

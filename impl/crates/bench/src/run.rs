@@ -10,7 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use roadstead_base::{api_types::NodeStatus, settings::HostPort};
+use roadstead_api::types::NodeStatus;
+use roadstead_base::settings::HostPort;
 use roadstead_net::tls::ClientTls;
 
 #[cfg(feature = "etcd")]

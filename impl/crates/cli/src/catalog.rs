@@ -3,7 +3,7 @@
 use crate::{
     block_on, endpoints::Writer, failure::Failure, init, members::Nodes, output::Output, settings,
 };
-use roadstead_base::catalog::Applied;
+use roadstead_api::catalog::Applied;
 use roadstead_command::{catalog::Catalog, ids::Ids};
 use roadstead_spec::cluster::Request;
 use serde_json::json;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use roadstead_base::api_types::{ErrorBody, ErrorCode};
+use roadstead_api::types::{ErrorBody, ErrorCode};
 use roadstead_node::offline::check;
 use roadstead_store::{
     check::{GroupReport, Report},

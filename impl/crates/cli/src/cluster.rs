@@ -2,13 +2,13 @@
 
 use super::admin::{Admin, AdminError};
 use futures_util::future::{join, join_all};
-pub(super) use roadstead_base::health::{Complaint, GroupView};
-use roadstead_base::{
-    api_types::{GroupList, GroupStatus, NodeStatus},
+pub(super) use roadstead_api::health::{Complaint, GroupView};
+use roadstead_api::{
     catalog::Listing,
     health::{Diagnostics, Statuses, add_catalog, add_status},
-    settings::HostPort,
+    types::{GroupList, GroupStatus, NodeStatus},
 };
+use roadstead_base::settings::HostPort;
 use roadstead_spec::{
     NodeId,
     cluster::{
@@ -119,7 +119,7 @@ impl<'a> Cluster<'a> {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use roadstead_base::{api_types::*, health::complaints, overview::Health};
+    use roadstead_api::{health::complaints, overview::Health, types::*};
     use serde_json::{from_value, json};
 
     pub(crate) fn group(

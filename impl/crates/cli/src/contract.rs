@@ -11,7 +11,7 @@ use super::{
 };
 use alloy_json_abi::Function;
 use clap::Subcommand;
-use roadstead_base::api_types::GroupStatus;
+use roadstead_api::types::GroupStatus;
 use roadstead_client::ServiceClient;
 use roadstead_command::abi;
 use roadstead_services::contract::{Address, B256, Data, Message, Receipt, U256, Wallet, calls};

@@ -2,10 +2,8 @@
 //! one group: a node may still have an older generation, or the incarnation from before a recovery.
 
 use super::admin::Admin;
-use roadstead_base::{
-    api_types::{ErrorCode, GroupStatus, Role},
-    settings::HostPort,
-};
+use roadstead_api::types::{ErrorCode, GroupStatus, Role};
+use roadstead_base::settings::HostPort;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use tokio::task::JoinSet;

@@ -9,10 +9,8 @@ use super::{
     nodes::pick,
     output::{Output, lines, table},
 };
-use roadstead_base::{
-    api_types::{GroupStatus, StateDigest},
-    settings::HostPort,
-};
+use roadstead_api::types::{GroupStatus, StateDigest};
+use roadstead_base::settings::HostPort;
 use roadstead_command::ids::Ids;
 use std::{collections::BTreeMap, time::Duration};
 use tokio::{task::JoinSet, time::sleep};

@@ -1,6 +1,6 @@
 //! `roadstead log show`: entries of a group's log.
 
-use roadstead_base::api_types::{EntryKind, LogEntry, LogPage};
+use roadstead_api::types::{EntryKind, LogEntry, LogPage};
 
 use super::{
     admin::Admin,

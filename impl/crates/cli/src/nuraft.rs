@@ -2,10 +2,8 @@
 
 use crate::{block_on, endpoints::Writer, failure::Failure, members::Nodes, output::Output};
 use clap::Subcommand;
-use roadstead_base::{
-    api_types::{ErrorCode, NuRaftStatus, TakeOver},
-    settings::HostPort,
-};
+use roadstead_api::types::{ErrorCode, NuRaftStatus, TakeOver};
+use roadstead_base::settings::HostPort;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {

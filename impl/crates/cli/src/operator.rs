@@ -1,7 +1,8 @@
 //! `roadstead operator`, `roadstead cluster close` and `roadstead cluster audit`.
 
 use clap::{Args, Subcommand};
-use roadstead_base::{catalog::Applied, input};
+use roadstead_api::catalog::Applied;
+use roadstead_base::input;
 use roadstead_command::{
     admin::Admin,
     block_on,

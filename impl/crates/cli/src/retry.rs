@@ -1,7 +1,7 @@
 //! Retries an idempotent request while the cluster is unavailable.
 
 use crate::failure::Failure;
-use roadstead_base::api_types::ErrorCode;
+use roadstead_api::types::ErrorCode;
 use std::time::{Duration, Instant};
 
 const PAUSE: Duration = Duration::from_millis(200);

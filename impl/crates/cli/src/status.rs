@@ -4,10 +4,10 @@ use std::{collections::BTreeSet, fmt::Write};
 
 use serde::Serialize;
 
-use roadstead_base::{
-    api_types::{ErrorCode, NodeStatus, PeerState, PeerStatus, TransferStatus},
+use roadstead_api::{
     health::Explainer,
     overview::{Health, Problem, TenantRow},
+    types::{ErrorCode, NodeStatus, PeerState, PeerStatus, TransferStatus},
 };
 use roadstead_spec::{cluster::health::Cause, priority::DEFAULT, version::Release};
 
@@ -368,11 +368,11 @@ mod tests {
     use super::{Cluster, Complaint, NodeAnswer, Report};
     use crate::admin::AdminError;
     use crate::cluster::tests::{group, node};
-    use roadstead_base::{
-        api_types::{Alarm, GroupState, Role},
+    use roadstead_api::{
         health::Diagnostics,
-        restore::{CLOSED, FOLLOWS},
+        types::{Alarm, GroupState, Role},
     };
+    use roadstead_base::restore::{CLOSED, FOLLOWS};
     use roadstead_spec::{GroupId, NodeId, cluster::health::Fault, version::Release};
 
     fn text(answers: &[NodeAnswer], all: bool) -> String {

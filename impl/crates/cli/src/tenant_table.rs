@@ -2,7 +2,7 @@
 
 use super::output::{lines, table};
 use indicatif::HumanBytes;
-use roadstead_base::overview::{Health, TenantRow};
+use roadstead_api::overview::{Health, TenantRow};
 use roadstead_spec::tenant::{TenantName, TenantState};
 
 /// The first `count` tenants, below a heading. Empty without tenants.

@@ -12,9 +12,7 @@ use super::{
 };
 use crossterm::{cursor, execute, terminal};
 use indicatif::HumanBytes;
-use roadstead_base::overview::{
-    GroupRow, Health, NodeRow, NodeState, Overview, Problem, TenantRow,
-};
+use roadstead_api::overview::{GroupRow, Health, NodeRow, NodeState, Overview, Problem, TenantRow};
 use serde::Serialize;
 use std::{
     io::{IsTerminal, stdout},

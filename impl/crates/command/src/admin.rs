@@ -15,10 +15,8 @@ use hyper::{
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use serde::{Serialize, de::DeserializeOwned};
 
-use roadstead_base::{
-    api_types::{ErrorBody, ErrorCode},
-    settings::HostPort,
-};
+use roadstead_api::types::{ErrorBody, ErrorCode};
+use roadstead_base::settings::HostPort;
 use roadstead_net::{port::TLS_REQUIRED_HEADER, tls::ClientTls};
 
 use super::{

@@ -6,10 +6,8 @@ use super::{
     ids::Ids,
 };
 use futures_util::future::join_all;
-use roadstead_base::{
-    catalog::{Applied, Listing, Progress},
-    settings::HostPort,
-};
+use roadstead_api::catalog::{Applied, Listing, Progress};
+use roadstead_base::settings::HostPort;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{Group, Intent, Request},

@@ -3,11 +3,8 @@
 use std::{io, process::ExitCode};
 
 use super::terminal::report;
-use roadstead_base::{
-    api_types::{ErrorBody, ErrorCode},
-    keys::KeyError,
-    settings::ConfigError,
-};
+use roadstead_api::types::{ErrorBody, ErrorCode};
+use roadstead_base::{keys::KeyError, settings::ConfigError};
 use roadstead_net::tls::authority::InitError;
 
 /// Ends a command; [`Failure::report`] makes it text and an exit code.

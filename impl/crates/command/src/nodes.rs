@@ -2,10 +2,8 @@
 
 use super::{admin::Admin, endpoints::Endpoints, failure::Failure};
 use futures_util::future::join_all;
-use roadstead_base::{
-    api_types::{ErrorCode, NodeStatus},
-    settings::HostPort,
-};
+use roadstead_api::types::{ErrorCode, NodeStatus};
+use roadstead_base::settings::HostPort;
 use std::collections::BTreeMap;
 
 /// Where each node of the cluster is reached: the endpoints themselves, and the peers that they

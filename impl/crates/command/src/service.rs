@@ -4,7 +4,7 @@ use super::{
     endpoints::{Endpoints, Writer, members},
     failure::Failure,
 };
-use roadstead_base::api_types::{ErrorBody, ErrorCode};
+use roadstead_api::types::{ErrorBody, ErrorCode};
 use roadstead_client::{
     CallFailure, Client, ClientOptions, Rejected, ServiceClient, VerifyingClient,
 };

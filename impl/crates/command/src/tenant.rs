@@ -9,10 +9,8 @@ use crate::{
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
-use roadstead_base::{
-    api_types::{ErrorBody, ErrorCode},
-    settings::HostPort,
-};
+use roadstead_api::types::{ErrorBody, ErrorCode};
+use roadstead_base::settings::HostPort;
 use roadstead_client::Consistency;
 use roadstead_kv::{
     DeleteRangeRequest, DeleteRangeResponse, KeyValue, PutRequest, PutResponse, RangeRequest,

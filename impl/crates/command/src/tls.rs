@@ -6,7 +6,8 @@ use crate::{
     failure::Failure,
 };
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use roadstead_base::{api_types::ErrorCode, close::CloseReason, settings::HostPort};
+use roadstead_api::types::ErrorCode;
+use roadstead_base::{close::CloseReason, settings::HostPort};
 use roadstead_net::{
     port::{Address, Stream, TLS_ALERT, tune},
     tls::{ClientTls, TlsError},

@@ -1,7 +1,8 @@
 //! A group's settings at its creation, checked the same way whether it comes from a file, a request
 //! or code.
 
-use roadstead_base::{api_types::GroupSpec, settings::PBFT_MEMBERS_MIN};
+use roadstead_api::types::GroupSpec;
+use roadstead_base::settings::PBFT_MEMBERS_MIN;
 use std::{collections::BTreeSet, fmt};
 
 use roadstead_spec::{GroupId, NodeId};

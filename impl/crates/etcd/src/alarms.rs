@@ -6,7 +6,7 @@ use super::{
     groups::{Answered, Groups},
     permission::{is_root, is_user},
 };
-use roadstead_base::api_types::Alarm as NodeAlarm;
+use roadstead_api::types::Alarm as NodeAlarm;
 use roadstead_kv as kv;
 use roadstead_kv::{Alarm, AlarmRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};

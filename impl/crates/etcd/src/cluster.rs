@@ -14,10 +14,8 @@ use super::{
     groups::{Groups, SHORT_WAIT},
     permission::{is_root, is_user},
 };
-use roadstead_base::{
-    api_types::{GroupStatus, MembersChange},
-    settings::HostPort,
-};
+use roadstead_api::types::{GroupStatus, MembersChange};
+use roadstead_base::settings::HostPort;
 use roadstead_config::Protocol;
 use roadstead_kv::NodeRequest;
 use roadstead_node::{GroupError, NodeOptions};

@@ -7,8 +7,9 @@ use super::{
     passwords::Passwords,
 };
 use roadstead_base::flow::{Account, AtomicQuota};
+use roadstead_cluster::usage::Memory;
 use roadstead_net::tls::ClientName;
-use roadstead_node::{Handle, tenants::Memory};
+use roadstead_node::Handle;
 use roadstead_spec::tenant::{Fingerprint, Policy};
 use std::sync::Arc;
 

@@ -10,9 +10,8 @@ use super::{
 use roadstead_base::env::random;
 use roadstead_kv as kv;
 use roadstead_kv::{LeaseRequest, LeaseResponse, Request};
-use roadstead_node::router::Retry;
 use roadstead_proto::etcdserverpb::{self as pb, lease_server};
-use roadstead_rt::time::sleep;
+use roadstead_rt::{retry::Retry, time::sleep};
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;

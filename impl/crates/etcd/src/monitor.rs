@@ -7,8 +7,7 @@ use super::{
     groups::Groups,
     replicas::Replicas,
 };
-use roadstead_node::router::Retry;
-use roadstead_rt::time::Instant;
+use roadstead_rt::{retry::Retry, time::Instant};
 use roadstead_shard::{Condition, Trouble};
 use roadstead_spec::GroupId;
 use std::time::Duration;

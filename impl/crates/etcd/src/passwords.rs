@@ -7,8 +7,8 @@ use roadstead_base::{
     env::random,
     flow::{Account, AtomicQuota, Exceeded, Permit},
 };
+use roadstead_cluster::usage::LoginQueue;
 use roadstead_kv::AuthError;
-use roadstead_node::tenants::LoginQueue;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tonic::Status;

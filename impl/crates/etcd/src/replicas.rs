@@ -1,10 +1,8 @@
 //! What this node knows about the replicas of a group, here or on its peers.
 
 use super::{asked::Asked, error};
-use roadstead_base::{
-    api_types::GroupStatus,
-    response::{Rejection, Response},
-};
+use roadstead_api::types::GroupStatus;
+use roadstead_base::response::{Rejection, Response};
 use roadstead_node::Handle;
 use roadstead_shard::{Condition, Summary, Trouble};
 use roadstead_spec::GroupId;

@@ -16,7 +16,7 @@ use axum::{
     response::IntoResponse,
     routing::get,
 };
-use roadstead_base::api_types::{DefaultGroup, ErrorCode};
+use roadstead_api::types::{DefaultGroup, ErrorCode};
 use roadstead_http::{error::ApiError, health::Terse};
 use std::{collections::BTreeMap, sync::Arc};
 

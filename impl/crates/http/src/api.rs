@@ -2,7 +2,7 @@
 
 use crate::error::ApiError;
 use axum::Json;
-use roadstead_base::api_types::{ErrorCode, GroupChanged};
+use roadstead_api::types::{ErrorCode, GroupChanged};
 use roadstead_spec::{GroupId, Incarnation};
 
 pub(super) type Answer<T> = Result<Json<T>, ApiError>;

@@ -10,8 +10,9 @@ use axum::{
     body::{Body, to_bytes},
     extract::{Path, Query, State, rejection::QueryRejection},
 };
+use roadstead_api::types::ErrorCode;
 use roadstead_backup::archive::Status;
-use roadstead_base::{api_types::ErrorCode, response::Response};
+use roadstead_base::response::Response;
 use roadstead_kv::{self as kv, KvError, NodeRequest, RequestLimits, tenant::Refusal};
 use roadstead_node::{
     Handle,

@@ -12,11 +12,9 @@ use axum::{
     http::{HeaderMap, Uri, header},
     response::IntoResponse,
 };
+use roadstead_api::types::ErrorCode;
 use roadstead_backup::{CatalogCopy, Fault};
-use roadstead_base::{
-    api_types::ErrorCode,
-    response::{Rejection, Response},
-};
+use roadstead_base::response::{Rejection, Response};
 use roadstead_kv::{self as kv, Asker, AuthRequest, Request};
 use roadstead_net::tls::ClientName;
 use roadstead_node::{

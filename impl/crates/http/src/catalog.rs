@@ -9,9 +9,9 @@ use axum::{
     },
 };
 use futures_util::future::join_all;
-use roadstead_base::{
-    api_types::ErrorCode,
+use roadstead_api::{
     catalog::{Applied, Listing, Progress},
+    types::ErrorCode,
 };
 use roadstead_net::tls::ClientName;
 use roadstead_node::Handle;

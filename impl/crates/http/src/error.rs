@@ -5,7 +5,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use roadstead_base::api_types::{ErrorBody, ErrorCode};
+use roadstead_api::types::{ErrorBody, ErrorCode};
 use roadstead_node::GroupError;
 use roadstead_shard::{NotChanged, NotPassedOn};
 use roadstead_spec::raft::Unchanged;

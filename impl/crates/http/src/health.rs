@@ -15,7 +15,7 @@ use axum::{
     http::{Extensions, StatusCode, Uri},
     routing::get,
 };
-use roadstead_base::api_types::{Alarm, GroupCounts};
+use roadstead_api::types::{Alarm, GroupCounts};
 use roadstead_node::Conditions;
 use std::{fmt::Write, time::Duration};
 

@@ -8,10 +8,8 @@ use axum::{
     Extension, Json,
     extract::{State, rejection::JsonRejection},
 };
-use roadstead_base::{
-    api_types::ErrorCode,
-    settings::{ClusterId, HostPort},
-};
+use roadstead_api::types::ErrorCode;
+use roadstead_base::settings::{ClusterId, HostPort};
 use roadstead_config::join::{Admission, JoinRequest, Step, listen_address, shared_settings};
 use roadstead_net::joining;
 use roadstead_node::{Handle, NodeOptions};

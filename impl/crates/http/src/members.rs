@@ -8,12 +8,10 @@ use axum::{
     Json,
     extract::{Path, State, rejection::JsonRejection},
 };
-use roadstead_base::{
-    api_types::{
-        Approval, Approvals, ErrorCode, GroupChanged, MembersChange, NodeAddress, NodePriority,
-    },
-    settings::HostPort,
+use roadstead_api::types::{
+    Approval, Approvals, ErrorCode, GroupChanged, MembersChange, NodeAddress, NodePriority,
 };
+use roadstead_base::settings::HostPort;
 use roadstead_node::{Handle, NotApproved};
 use roadstead_spec::{GroupId, Index, NodeId};
 

@@ -8,7 +8,8 @@ use axum::{
     middleware::Next,
     response::Response,
 };
-use roadstead_base::{api_types::ErrorCode, flow::AtomicQuota};
+use roadstead_api::types::ErrorCode;
+use roadstead_base::flow::AtomicQuota;
 use std::sync::Arc;
 
 /// Smaller bodies are not charged, so that an operator can act while the quota is used up.

@@ -5,7 +5,7 @@ use axum::{
     Json,
     extract::{State, rejection::JsonRejection},
 };
-use roadstead_base::api_types::{ErrorCode, NuRaftStatus, TakeOver};
+use roadstead_api::types::{ErrorCode, NuRaftStatus, TakeOver};
 use roadstead_node::{Handle, nuraft::NuRaftError};
 
 impl From<NuRaftError> for ApiError {

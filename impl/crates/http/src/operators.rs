@@ -2,7 +2,7 @@
 
 use super::{api::Answer, error::ApiError};
 use axum::{Json, extract::State};
-use roadstead_base::api_types::ErrorCode;
+use roadstead_api::types::ErrorCode;
 use roadstead_node::Handle;
 use roadstead_spec::cluster::Intent;
 use serde_json::{Value, json};

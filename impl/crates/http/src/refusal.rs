@@ -5,7 +5,7 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
-use roadstead_base::api_types::ErrorCode;
+use roadstead_api::types::ErrorCode;
 use roadstead_kv::AuthError;
 use roadstead_net::tls::Protection;
 use roadstead_spec::{access, tenant::Denial};

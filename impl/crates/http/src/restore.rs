@@ -12,11 +12,9 @@ use axum::{
     extract::{Path, State, rejection::JsonRejection},
     response::IntoResponse,
 };
+use roadstead_api::types::ErrorCode;
 use roadstead_backup::{Restorable, Target};
-use roadstead_base::{
-    api_types::ErrorCode,
-    restore::{Asked, Message, Order, OrderRequest, Reached, Status},
-};
+use roadstead_base::restore::{Asked, Message, Order, OrderRequest, Reached, Status};
 use roadstead_config::Protocol;
 use roadstead_node::{GroupError, Handle, Restoring};
 

@@ -21,7 +21,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, patch, post},
 };
-use roadstead_base::api_types::{
+use roadstead_api::types::{
     AlarmsCleared, ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX,
     Led, LogPage, NextLeader, NodeStatus, SnapshotTaken, StateDigest,
 };
@@ -204,7 +204,11 @@ async fn add_group(
         rights.entrust.map_err(Refusal::Access)?;
     }
     let creation = creation.map_err(|it| ApiError::new(ErrorCode::BadRequest, it.body_text()))?;
-    handle.internal().cluster().check_added_group(&options, creation.closed).await?;
+    handle
+        .internal()
+        .cluster()
+        .check_added_group(id, &options.service, &options.genesis, creation.closed)
+        .await?;
     let incarnation = if creation.closed {
         handle.internal().backups().add_closed_group(options).await?
     } else {

@@ -15,9 +15,9 @@ use axum::{
     },
     http::request::Parts,
 };
-use roadstead_base::{
-    api_types::ErrorCode,
+use roadstead_api::{
     tenants::{TenantList, TenantResponse},
+    types::ErrorCode,
 };
 use roadstead_spec::{
     GroupId,
@@ -221,8 +221,7 @@ async fn read(
     list.is_stale = handle.has_catalog() && !handle.internal().cluster().refresh_catalog().await;
     list.domain = hosts.domain().map(|it| it.to_string());
     handle.internal().with_catalog(|catalog| {
-        let describe =
-            |id| roadstead_base::tenants::describe(id, catalog.intent.groups().get(&id)?);
+        let describe = |id| roadstead_api::tenants::describe(id, catalog.intent.groups().get(&id)?);
         list.tenants.extend(select(&catalog.intent).into_iter().filter_map(describe));
     });
     if usage != Some(false) && !list.tenants.is_empty() {

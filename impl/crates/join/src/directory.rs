@@ -3,7 +3,7 @@
 use roadstead_base::env::fs;
 use roadstead_command::failure::Failure;
 use roadstead_config::{NodeConfig, join::Admission};
-use roadstead_store::{Expected, Store, format::FolderLock, private_folder};
+use roadstead_store::{Expected, Store, format::FolderLock};
 use std::{io, path::Path};
 
 const FILE: &str = "joined.json";
@@ -26,7 +26,7 @@ pub fn read(dir: &Path) -> Result<Option<Admission>, Failure> {
 
 /// Creates the directory if it is missing.
 pub(crate) fn lock(dir: &Path) -> Result<FolderLock, Failure> {
-    private_folder(dir).map_err(|error| Failure::of_file(dir, &error))?;
+    fs::create_private_dir(dir).map_err(|error| Failure::of_file(dir, &error))?;
     FolderLock::take(dir).map_err(|error| Failure::failed(error.to_string()))
 }
 

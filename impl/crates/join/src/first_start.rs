@@ -2,7 +2,8 @@
 
 use super::{Joiner, ask, ask_any, directory, restored::random_store};
 use futures_util::future::join_all;
-use roadstead_base::{api_types::ErrorCode, env::random};
+use roadstead_api::types::ErrorCode;
+use roadstead_base::env::random;
 use roadstead_command::{
     admin::{Admin, AdminError},
     failure::Failure,

@@ -18,7 +18,7 @@ pub use restored::{follow_restore, missed_restore};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use roadstead_base::api_types::{ErrorBody, ErrorCode};
+use roadstead_api::types::{ErrorBody, ErrorCode};
 use roadstead_command::{
     admin::{Admin, AdminError},
     block_on,

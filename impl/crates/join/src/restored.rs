@@ -2,10 +2,8 @@
 
 use super::RESTART_TIMEOUT;
 use futures_util::future::join_all;
-use roadstead_base::{
-    api_types::{ErrorCode, NodeStatus},
-    env::random,
-};
+use roadstead_api::types::{ErrorCode, NodeStatus};
+use roadstead_base::env::random;
 use roadstead_command::{admin::Admin, block_on, failure::Failure};
 use roadstead_config::{ClusterId, HeaderPolicy, NodeConfig, Sources};
 use roadstead_net::tls::ClientTls;

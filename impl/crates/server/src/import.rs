@@ -1,8 +1,9 @@
 //! Finishes an import that release 0.3 has prepared. Other members may have loaded part of it, so it
 //! must go through the log, unlike an offline restore. The leader sends the pieces.
 
+use roadstead_api::types::Role;
 use roadstead_backup::{Fault, Plan, persist};
-use roadstead_base::{api_types::Role, env::fs, restore::Progress};
+use roadstead_base::{env::fs, restore::Progress};
 use roadstead_command::failure::Failure;
 use roadstead_node::{Data, Handle, NodeOptions, Restoring, reserve_group};
 use roadstead_rt::time::{Instant, sleep};

@@ -4,11 +4,8 @@
 //! time, from any thread, and survive a restart. A node has one listener, a dispatcher by
 //! `group_id`, and many consensus groups.
 
-use roadstead_base::{
-    api_types::{GroupStatus, NodeStatus},
-    env::Worker,
-    state_machine::StateMachine,
-};
+use roadstead_api::types::{GroupStatus, NodeStatus};
+use roadstead_base::{env::Worker, state_machine::StateMachine};
 use roadstead_config::{BackupSchedule, HostName, HostPort, Origin};
 use roadstead_node as node;
 use roadstead_node::{

@@ -21,8 +21,8 @@ use crate::{
     timers::Millis,
 };
 use alarms::Alarms;
+use roadstead_api::types::Alarm;
 use roadstead_applier::{GroupKey, SliceDigest};
-use roadstead_base::api_types::Alarm;
 use roadstead_spec::{Index, NodeId, wire::body::Comparison};
 use roadstead_store::prefix::Local;
 use std::collections::{BTreeMap, VecDeque};

@@ -19,9 +19,9 @@ use crate::{
     timers::Millis,
 };
 use bytes::Bytes;
+use roadstead_api::types::Queues;
 use roadstead_applier::GroupKey;
 use roadstead_base::{
-    api_types::Queues,
     flow::Usage,
     outcome::Outcome,
     response::{Rejection, Response},

@@ -9,8 +9,9 @@ use crate::{
     slot::{OpenGroup, Phase, Running},
     timers::Millis,
 };
+use roadstead_api::types::Approval;
 use roadstead_applier::{GroupKey, Work};
-use roadstead_base::{api_types::Approval, response::Rejection};
+use roadstead_base::response::Rejection;
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId, dispatch::NotRegistered, raft::Goal};
 use roadstead_store::Protocol;
 

@@ -12,8 +12,9 @@ use crate::{
     summary::Summary,
     tail::Tail,
 };
+use roadstead_api::types::GroupStatus;
 use roadstead_applier::{Outcome, StateEpoch};
-use roadstead_base::{api_types::GroupStatus, frame::Frame, response::Rejection};
+use roadstead_base::{frame::Frame, response::Rejection};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     outbox::Ticket,

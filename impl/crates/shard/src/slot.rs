@@ -243,7 +243,7 @@ impl Slot {
         }
     }
 
-    /// See [`roadstead_base::api_types::GroupStatus::stored_bytes`].
+    /// See [`roadstead_api::types::GroupStatus::stored_bytes`].
     pub(crate) fn stored_bytes(&self) -> Option<u64> {
         let Phase::Running(running) = &self.phase else { return None };
         let log = running.member().log_length().bytes;

@@ -12,7 +12,7 @@ use crate::{
     slot::{Phase, Running, Slot},
     summary::{Size, Summary},
 };
-use roadstead_base::api_types::{
+use roadstead_api::types::{
     Alarm, Approvals, GroupCounts, GroupState, GroupStatus, Queues, Role, TransferStatus,
 };
 use roadstead_spec::{GroupId, Index, NodeId, cluster::health::TenantData, priority::Priorities};

@@ -15,7 +15,8 @@ use crate::sim::{
 };
 use futures_util::future::{join, join_all};
 use roadstead::api::types::{Alarm, Role};
-use roadstead_base::{overview::Health, settings::Timers};
+use roadstead_api::overview::Health;
+use roadstead_base::settings::Timers;
 use roadstead_rt::time::sleep;
 use roadstead_shard::Response;
 use roadstead_spec::{GroupId, NodeId, pbft::transfer::INTERVAL_TIMEOUTS, wire::body::Consistency};

@@ -8,7 +8,7 @@ use crate::sim::{
     world,
 };
 use roadstead::api::types::{Alarm, GroupState, GroupStatus, PeerState, Role};
-use roadstead_base::overview::{Health, Overview};
+use roadstead_api::overview::{Health, Overview};
 use roadstead_rt::{tcp::TcpStream, time::timeout};
 use roadstead_spec::{Index, NodeId};
 use std::{collections::BTreeMap, fmt::Debug, time::Duration};

@@ -470,8 +470,31 @@ impl fmt::Display for Problem {
     }
 }
 
+/// A problem of one group. In JSON it is a sentence.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs, reason = "the sentence shows the fields")]
+pub enum Complaint {
+    Replica { group: i32, node: u32, why: String },
+    Group(String),
+}
+
+impl fmt::Display for Complaint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Replica { group, node, why } => write!(f, "group {group}, node {node}: {why}"),
+            Self::Group(why) => f.write_str(why),
+        }
+    }
+}
+
+impl serde::Serialize for Complaint {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
 /// What one replica reports in its own words.
-pub fn complaints(node: u32, group: &GroupStatus) -> impl Iterator<Item = String> {
+pub fn complaints(node: u32, group: &GroupStatus) -> impl Iterator<Item = Complaint> {
     let why = match &group.state {
         GroupState::Failed { reason } => Some(format!("failed: {reason}")),
         GroupState::Recovering => group.unavailable.clone().or(Some("recovering".to_owned())),
@@ -485,5 +508,5 @@ pub fn complaints(node: u32, group: &GroupStatus) -> impl Iterator<Item = String
         .map(|it| format!("member {}, view {}: {}", it.member, it.view, Equivocation::ADVICE));
     (why.into_iter().chain(change.map(|it| format!("membership change in progress: {}", it.text))))
         .chain(liars)
-        .map(move |why| format!("group {}, node {node}: {why}", group.id))
+        .map(move |why| Complaint::Replica { group: group.id, node, why })
 }

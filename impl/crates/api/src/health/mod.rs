@@ -4,7 +4,7 @@
 mod explain;
 mod view;
 
-pub use explain::{Explainer, complaints};
+pub use explain::{Complaint, Explainer, complaints};
 pub use view::{GroupView, MemberView, Statuses};
 
 use crate::{

@@ -1,6 +1,6 @@
 //! The JSON of a group in `roadstead status`.
 
-use super::{Explainer, complaints};
+use super::{Complaint, Explainer, complaints};
 use crate::types::{GroupState, GroupStatus, Queues, Role};
 use roadstead_spec::{
     GroupId, NodeId,
@@ -32,7 +32,7 @@ pub struct GroupView {
     pub queues: Queues,
     pub causes: Vec<&'static str>,
     /// What single replicas report.
-    pub problems: Vec<String>,
+    pub problems: Vec<Complaint>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -74,6 +74,7 @@ impl GroupView {
         });
         let rivals = group.causes.iter().filter(|it| matches!(it, Cause::OtherGroup(_)));
         let rivals = rivals.map(|it| Explainer::new(survey, verdict).one(*it, &[id]).to_string());
+        let rivals = rivals.map(Complaint::Group);
         Self {
             id: id.get(),
             tenant: verdict.tenants.get(&id).map(|it| it.name.clone()),

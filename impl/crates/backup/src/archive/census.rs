@@ -2,7 +2,7 @@
 
 use super::Subject;
 use crate::{CatalogCopy, Export, Manifest};
-use roadstead_base::catalog::Head;
+use roadstead_api::catalog::Head;
 use roadstead_kv::journal::Position;
 use roadstead_spec::archive::Mark;
 use serde::{Deserialize, Serialize};

@@ -10,11 +10,11 @@ use crate::{
     text::joined,
     time::local,
 };
+use roadstead_api::tenants::TenantList;
 use roadstead_backup::{
     Location,
     archive::{Archive, Listing, Status, Subject},
 };
-use roadstead_base::tenants::TenantList;
 use roadstead_spec::tenant::{TenantId, TenantName};
 use std::path::{Path, PathBuf};
 

@@ -7,11 +7,12 @@ use crate::{
 };
 use bytes::{Buf, Bytes};
 use indicatif::ProgressBar;
+use roadstead_api::types::ErrorCode;
 use roadstead_backup::{
     Export, Manifest,
     file::{FORMAT, Writer},
 };
-use roadstead_base::{api_types::ErrorCode, settings::HostPort};
+use roadstead_base::settings::HostPort;
 use roadstead_kv::restore::is_item;
 use std::{
     io::{self, Read, Write},

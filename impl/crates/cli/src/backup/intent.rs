@@ -6,8 +6,8 @@ use super::{
     load::{How, Loader},
 };
 use crate::{copies::ask_each, failure::Failure, output::Output};
+use roadstead_api::{catalog::Applied, types::ErrorCode};
 use roadstead_backup::{CatalogCopy, Part, Prepared, Source};
-use roadstead_base::{api_types::ErrorCode, catalog::Applied};
 use roadstead_spec::{
     GroupId,
     cluster::{Group, GroupState, Intent, Record, Request},

@@ -7,10 +7,8 @@ use crate::{
     failure::Failure,
     nodes::addresses,
 };
-use roadstead_base::{
-    api_types::{GroupList, GroupState, GroupStatus, NodeStatus, StorageStatus},
-    settings::HostPort,
-};
+use roadstead_api::types::{GroupList, GroupState, GroupStatus, NodeStatus, StorageStatus};
+use roadstead_base::settings::HostPort;
 use roadstead_command::{catalog::Catalog, ids::Ids};
 use std::collections::BTreeMap;
 

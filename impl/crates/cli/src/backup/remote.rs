@@ -3,9 +3,9 @@
 use crate::admin::{Admin, AdminError, Method};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use roadstead_api::types::{ErrorCode, GroupChanged, GroupSpec, GroupStatus};
 use roadstead_backup::{Fault, Restorable, Target};
 use roadstead_base::{
-    api_types::{ErrorCode, GroupChanged, GroupSpec, GroupStatus},
     restore::{Asked, Begin, Hash, Message, Order, OrderRequest, Progress, Reached, Status},
     settings::HostPort,
 };

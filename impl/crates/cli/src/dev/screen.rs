@@ -9,7 +9,7 @@ use std::{
 use comfy_table::{Cell, Color};
 use crossterm::{cursor, execute, terminal};
 
-use roadstead_base::api_types::Role;
+use roadstead_api::types::Role;
 use roadstead_command::dev;
 
 use super::{

@@ -159,7 +159,7 @@ mod tests {
         admin::AdminError,
         cluster::tests::{group, node},
     };
-    use roadstead_base::api_types::Role;
+    use roadstead_api::types::Role;
 
     fn down(id: u32) -> NodeAnswer {
         let endpoint = node(id, &[], Vec::new()).endpoint;

@@ -13,8 +13,8 @@ use crate::{
     failure::Failure,
     text::joined,
 };
+use roadstead_api::types::NodeStatus;
 use roadstead_base::{
-    api_types::NodeStatus,
     input,
     settings::{ClusterId, HostPort},
 };

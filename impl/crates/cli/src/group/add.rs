@@ -8,10 +8,8 @@ use crate::{
     nodes::pick,
     output::Output,
 };
-use roadstead_base::{
-    api_types::{GroupSpec, GroupStatus},
-    settings::{Invalid, Problem},
-};
+use roadstead_api::types::{GroupSpec, GroupStatus};
+use roadstead_base::settings::{Invalid, Problem};
 use roadstead_command::ids::Ids;
 use roadstead_config::{GroupDraft, Protocol, read_genesis};
 
@@ -118,7 +116,7 @@ pub(crate) fn same(group: &GroupStatus, spec: &GroupSpec) -> bool {
 mod tests {
     use super::{GroupSpec, same};
     use crate::cluster::tests::group;
-    use roadstead_base::api_types::Role;
+    use roadstead_api::types::Role;
 
     #[test]
     fn a_group_that_is_there_counts_as_added_only_if_it_is_the_same() {

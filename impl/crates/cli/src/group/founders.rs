@@ -3,10 +3,8 @@
 
 use super::add::is_raft;
 use crate::{admin::Admin, copies::ask_each, failure::Failure, output::list};
-use roadstead_base::{
-    api_types::{Approvals, GroupSpec},
-    settings::HostPort,
-};
+use roadstead_api::types::{Approvals, GroupSpec};
+use roadstead_base::settings::HostPort;
 
 /// Nodes that do not answer, or have the group, are not judged.
 pub(crate) async fn check_keys(

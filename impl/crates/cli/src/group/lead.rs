@@ -6,7 +6,7 @@ use crate::{
     members::{ELECTION_MAX, Nodes, Seen, is_transient, pause},
     output::Output,
 };
-use roadstead_base::api_types::{GroupStatus, Led, NextLeader, Role};
+use roadstead_api::types::{GroupStatus, Led, NextLeader, Role};
 use roadstead_command::{ids::Ids, nodes::pick};
 use tokio::time::Instant;
 

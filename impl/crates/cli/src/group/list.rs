@@ -8,7 +8,7 @@ use crate::{
     output::{Output, lines, list, table},
     text::{joined, node_or_none},
 };
-use roadstead_base::api_types::{GroupList, GroupStatus, Role};
+use roadstead_api::types::{GroupList, GroupStatus, Role};
 use roadstead_command::{catalog::Catalog, ids::Ids};
 use roadstead_spec::{
     GroupId, NodeId,

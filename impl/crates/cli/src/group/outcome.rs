@@ -5,7 +5,7 @@ use crate::{
     failure::Failure,
     output::{Output, list},
 };
-use roadstead_base::api_types::{ErrorBody, ErrorCode};
+use roadstead_api::types::{ErrorBody, ErrorCode};
 use serde::Serialize;
 
 /// What one member answered.

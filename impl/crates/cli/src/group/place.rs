@@ -11,7 +11,7 @@ use crate::{
     members::{COPIES_MAX, Nodes, all_done, batch::Batch},
     output::{Output, lines, list, table},
 };
-use roadstead_base::api_types::{GroupSpec, NodeStatus};
+use roadstead_api::types::{GroupSpec, NodeStatus};
 use roadstead_config::Protocol;
 use roadstead_spec::{
     GroupId, NodeId,

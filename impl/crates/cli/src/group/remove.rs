@@ -9,10 +9,8 @@ use crate::{
     nodes::pick,
     output::{Output, list},
 };
-use roadstead_base::{
-    api_types::{ErrorCode, GroupChanged, GroupState, GroupStatus},
-    settings::HostPort,
-};
+use roadstead_api::types::{ErrorCode, GroupChanged, GroupState, GroupStatus};
+use roadstead_base::settings::HostPort;
 use roadstead_command::{catalog::Catalog, ids::Ids};
 use roadstead_spec::{
     GroupId, NodeId,

@@ -6,7 +6,7 @@ use crate::{
     members::{JOIN, REPORT, Seen, batch::Batch, pause},
 };
 use futures_util::TryFutureExt;
-use roadstead_base::api_types::{GroupState, MembersChange};
+use roadstead_api::types::{GroupState, MembersChange};
 use roadstead_spec::{
     GroupId,
     cluster::{Operation, Replica, Request, Task, Wait},

@@ -6,7 +6,7 @@ use crate::{
     failure::Failure,
     members::{Nodes, approvals},
 };
-use roadstead_base::api_types::{Approvals, PeerState};
+use roadstead_api::types::{Approvals, PeerState};
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{DiskSpace, Intent, NodeReport, Observed, Record, Request, decide},
@@ -27,7 +27,7 @@ pub(crate) async fn preview(
             Failure::refused(why)
         }
     })?;
-    let groups = roadstead_base::catalog::applied(&records).groups;
+    let groups = roadstead_api::catalog::applied(&records).groups;
     intent.extend(records.into_iter().filter(|it| matches!(it, Record::Group(..))));
     Ok((intent, groups))
 }

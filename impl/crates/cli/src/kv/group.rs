@@ -3,7 +3,7 @@
 use super::Target;
 use crate::{admin::Admin, block_on, failure::Failure};
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use roadstead_base::api_types::{DefaultGroup, ErrorCode};
+use roadstead_api::types::{DefaultGroup, ErrorCode};
 use roadstead_client::KvClient;
 use roadstead_spec::GroupId;
 use std::time::{Duration, Instant};

@@ -9,7 +9,7 @@ use super::{
     txn_json::get,
 };
 use crate::{failure::Failure, output::Output};
-use roadstead_base::api_types::{ErrorBody, ErrorCode};
+use roadstead_api::types::{ErrorBody, ErrorCode};
 use roadstead_client::{KvClient, KvFailure, Rejected};
 use roadstead_kv::{ChangesRequest, ChangesResponse, KvError, RangeRequest};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

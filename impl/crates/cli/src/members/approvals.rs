@@ -2,7 +2,7 @@
 
 use super::{JOIN, Nodes, REPORT, Seen};
 use crate::{copies::ask_each, failure::Failure, output::list};
-use roadstead_base::api_types::{
+use roadstead_api::types::{
     Approval, Approvals, ErrorBody, ErrorCode, MembersChange, PendingChange,
 };
 use roadstead_config::Protocol;

@@ -3,7 +3,7 @@
 use crate::{failure::Failure, output::Output};
 use futures_util::{StreamExt, stream};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use roadstead_base::api_types::ErrorCode;
+use roadstead_api::types::ErrorCode;
 
 /// Failures that are shown in words. With one cause, thousands look alike.
 const SHOWN_MAX: usize = 10;

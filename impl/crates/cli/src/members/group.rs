@@ -3,10 +3,8 @@
 use super::{Nodes, Seen, approvals};
 use crate::{block_on, endpoints::Writer, failure::Failure, output::Output, values::BadValue};
 use clap::ValueEnum;
-use roadstead_base::{
-    api_types::{Approval, Approvals, GroupStatus, MembersChange},
-    keys::PublicKey,
-};
+use roadstead_api::types::{Approval, Approvals, GroupStatus, MembersChange};
+use roadstead_base::keys::PublicKey;
 use roadstead_command::{ids::Ids, terminal::report};
 use serde::Serialize;
 

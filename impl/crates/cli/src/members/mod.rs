@@ -15,14 +15,14 @@ use super::{
     failure::Failure,
     nodes::{addresses, pick},
 };
-use roadstead_base::{
-    api_types::{
+use roadstead_api::{
+    catalog::Progress,
+    types::{
         Configuration, ErrorCode, GroupList, GroupState, GroupStatus, MembersChange, NodeStatus,
         Role,
     },
-    catalog::Progress,
-    settings::HostPort,
 };
+use roadstead_base::settings::HostPort;
 use roadstead_command::{catalog::Catalog, ids::Ids};
 use roadstead_config::Protocol;
 use std::{collections::BTreeMap, time::Duration};

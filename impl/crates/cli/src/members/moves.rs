@@ -8,7 +8,7 @@ use crate::{
     intent::{Job, numbers, preview},
     output::{Output, list},
 };
-use roadstead_base::api_types::Led;
+use roadstead_api::types::Led;
 use roadstead_command::ids::Ids;
 use roadstead_spec::{GroupId, cluster::Request};
 use serde_json::json;

@@ -15,12 +15,10 @@ use crate::{
     output::{Output, list},
 };
 use clap::Subcommand;
-use roadstead_base::{
-    api_types::{
-        AlarmsCleared, GroupList, GroupStatus, NodeAddress, NodePriority, NodeStatus, PeerState,
-    },
-    settings::HostPort,
+use roadstead_api::types::{
+    AlarmsCleared, GroupList, GroupStatus, NodeAddress, NodePriority, NodeStatus, PeerState,
 };
+use roadstead_base::settings::HostPort;
 use roadstead_command::ids::Ids;
 use roadstead_spec::{
     NodeId,

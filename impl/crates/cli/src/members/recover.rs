@@ -9,7 +9,7 @@ use crate::{
     text::joined,
 };
 use futures_util::TryFutureExt;
-use roadstead_base::api_types::Role;
+use roadstead_api::types::Role;
 use roadstead_command::ids::Ids;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -145,7 +145,7 @@ fn plan(args: &Args, id: i32, views: &[Seen]) -> Result<(Seen, Plan), Failure> {
         ));
     }
     if has_quorum(views) {
-        return refuse(roadstead_base::api_types::HAS_QUORUM.to_owned());
+        return refuse(roadstead_api::types::HAS_QUORUM.to_owned());
     }
     let commit = views.iter().map(|seen| seen.status.commit).max().unwrap_or(0);
     let (from, last) = (best.node, best.status.last);

@@ -6,11 +6,11 @@ use crate::{
     failure::Failure,
     retry::while_unavailable,
 };
-use roadstead_base::{
-    api_types::ErrorCode,
-    settings::HostPort,
+use roadstead_api::{
     tenants::{TenantInfo, TenantResponse},
+    types::ErrorCode,
 };
+use roadstead_base::settings::HostPort;
 use roadstead_spec::{
     cluster::TenantSettings,
     tenant::{TenantId, TenantName},

@@ -17,7 +17,8 @@ use crate::{
     failure::Failure,
     output::Output,
 };
-use roadstead_base::{api_types::NodeStatus, settings::ClusterId, tenants::TenantResponse};
+use roadstead_api::{tenants::TenantResponse, types::NodeStatus};
+use roadstead_base::settings::ClusterId;
 use roadstead_config::Protocol;
 use roadstead_spec::{NodeId, cluster::TenantSettings, tenant::TenantState};
 use std::path::PathBuf;

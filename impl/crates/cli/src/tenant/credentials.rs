@@ -11,9 +11,9 @@ use super::{
     pem,
 };
 use crate::{admin::Method, failure::Failure};
-use roadstead_base::{
-    api_types::ErrorCode,
+use roadstead_api::{
     tenants::{TenantInfo, TenantResponse},
+    types::ErrorCode,
 };
 use roadstead_net::tls::{ClientTls, authority};
 use roadstead_spec::{

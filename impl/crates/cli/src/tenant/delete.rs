@@ -2,7 +2,8 @@
 
 use super::{Namesake, api::Tenants, report};
 use crate::{failure::Failure, nodes, output::Output, time::rfc3339};
-use roadstead_base::{api_types::ErrorCode, input, tenants::TenantInfo};
+use roadstead_api::{tenants::TenantInfo, types::ErrorCode};
+use roadstead_base::input;
 use roadstead_config::Protocol;
 use roadstead_spec::tenant::TenantName;
 use serde::de::IgnoredAny;

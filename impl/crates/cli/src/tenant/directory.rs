@@ -1,10 +1,11 @@
 //! A directory that one command at a time changes, by whole and durable files.
 
 use crate::failure::Failure;
+use roadstead_base::env::fs::{Replace, replace_with};
 use std::{
     fs::{self, File, TryLockError},
     io::{self, Write},
-    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
+    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
 
@@ -17,8 +18,7 @@ const PARTIAL: &str = ".roadstead.part";
 
 pub(super) struct Directory {
     path: PathBuf,
-    /// Holds the lock.
-    handle: File,
+    _lock: File,
     is_new: bool,
 }
 
@@ -37,7 +37,7 @@ impl Directory {
             let error = format!("another command is writing to {}", path.display());
             return Err(Failure::unavailable(error, "retry when it has finished"));
         }
-        Ok(Self { path: path.to_owned(), handle, is_new })
+        Ok(Self { path: path.to_owned(), _lock: handle, is_new })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -59,17 +59,9 @@ impl Directory {
 
     /// Creates or replaces a file atomically.
     pub(super) fn write(&self, name: &str, content: &[u8], mode: u32) -> Result<(), Failure> {
-        self.remove(PARTIAL)?;
-        let (partial, target) = (self.file(PARTIAL), self.file(name));
-        let write = || {
-            let mut file =
-                File::options().write(true).create_new(true).mode(mode).open(&partial)?;
-            file.write_all(content)?;
-            file.sync_all()?;
-            fs::rename(&partial, &target)?;
-            self.handle.sync_all()
-        };
-        write().map_err(|error| Failure::of_file(&target, &error))
+        let (target, how) = (self.file(name), Replace::SyncedWithMode(mode));
+        replace_with(&target, &self.file(PARTIAL), how, |it| it.write_all(content))
+            .map_err(|error| Failure::of_file(&target, &error))
     }
 
     pub(super) fn remove(&self, name: &str) -> Result<(), Failure> {

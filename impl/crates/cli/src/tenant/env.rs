@@ -13,7 +13,8 @@ use crate::{
     output::Output,
     shell::quoted,
 };
-use roadstead_base::{input, settings::HostPort, tenants::TenantList};
+use roadstead_api::tenants::TenantList;
+use roadstead_base::{input, settings::HostPort};
 use roadstead_command::tenant::VARIABLE;
 use roadstead_spec::tenant::TenantName;
 use std::{collections::BTreeSet, fmt::Write, path::Path};

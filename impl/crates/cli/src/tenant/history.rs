@@ -10,11 +10,12 @@ use crate::{
     text::{counted, joined},
     time::{self, local},
 };
+use roadstead_api::tenants::TenantInfo;
 use roadstead_backup::{
     Error,
     archive::{Event, Happening},
 };
-use roadstead_base::{env::clock::unix_time, tenants::TenantInfo};
+use roadstead_base::env::clock::unix_time;
 use roadstead_kv::journal::Author;
 use roadstead_spec::tenant::{TenantId, TenantName};
 use serde_json::json;

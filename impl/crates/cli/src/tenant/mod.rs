@@ -18,7 +18,7 @@ mod undelete;
 
 use self::api::Tenants;
 use crate::{block_on, endpoints::Writer, failure::Failure, output::Output};
-use roadstead_base::tenants::TenantResponse;
+use roadstead_api::tenants::TenantResponse;
 use roadstead_spec::tenant::{TenantId, TenantName};
 
 #[derive(Debug, clap::Subcommand)]

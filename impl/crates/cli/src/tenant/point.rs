@@ -21,11 +21,11 @@ use crate::{
     time::{self, local},
 };
 use indicatif::HumanBytes;
+use roadstead_api::tenants::TenantInfo;
 use roadstead_backup::{
     Source,
     archive::{Difference, Point, State},
 };
-use roadstead_base::tenants::TenantInfo;
 use roadstead_spec::{
     archive::{Goal, Nearest},
     cluster::TenantSettings,

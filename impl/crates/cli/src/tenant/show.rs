@@ -14,7 +14,7 @@ use crate::{
     values::UNLIMITED,
 };
 use indicatif::HumanBytes;
-use roadstead_base::{
+use roadstead_api::{
     overview::TenantRow,
     tenants::{TenantInfo, TenantList, TenantResponse},
 };

@@ -3,7 +3,7 @@
 
 use super::{Namesake, Target, api::Tenants, from_group, report, settings::limits_of};
 use crate::{admin::Method, block_on, failure::Failure, output::Output};
-use roadstead_base::tenants::{TenantInfo, TenantList};
+use roadstead_api::tenants::{TenantInfo, TenantList};
 use roadstead_spec::{
     cluster::TenantSettings,
     tenant::{TenantId, TenantState},

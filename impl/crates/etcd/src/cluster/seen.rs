@@ -5,11 +5,8 @@ use super::{
     initial::{InitialCluster, has_address},
 };
 use crate::replicas::Standing;
-use roadstead_base::{
-    api_types::{NodeStatus, PeerState},
-    input,
-    settings::HostPort,
-};
+use roadstead_api::types::{NodeStatus, PeerState};
+use roadstead_base::{input, settings::HostPort};
 use roadstead_kv::Published;
 use roadstead_node::Remembered;
 use roadstead_proto::etcdserverpb as pb;

@@ -21,8 +21,8 @@ use super::{
     replicas::Replicas,
 };
 use bytes::Bytes;
+use roadstead_api::types::GroupStatus;
 use roadstead_base::{
-    api_types::GroupStatus,
     flow::{AtomicQuota, Permit},
     outcome::Outcome,
     response::{Rejection, Response},

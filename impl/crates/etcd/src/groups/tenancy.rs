@@ -3,7 +3,7 @@
 use super::{Groups, admission::Confirmation};
 use crate::{asked, error};
 use bytes::Bytes;
-use roadstead_base::catalog::Catalog;
+use roadstead_api::catalog::Catalog;
 use roadstead_kv::tenant::envelop;
 use roadstead_shard::Operation;
 use roadstead_spec::{

@@ -4,12 +4,12 @@
 use roadstead_base::env::{
     Worker,
     channel::{self, Receiver, Sender},
-    fs,
+    fs::{self, Replace},
 };
 use roadstead_node::Data;
 use std::{
     collections::BTreeMap,
-    io,
+    io::{self, Write},
     path::{Path, PathBuf},
 };
 
@@ -58,8 +58,9 @@ impl NotesFile {
 fn write_all(path: &Path, contents: Receiver<Saved>) {
     let (new, mut has_failed) = (path.with_extension("new"), false);
     for saved in contents {
-        let bytes = serde_json::to_vec(&saved).map_err(io::Error::from);
-        let result = bytes.and_then(|it| fs::write(&new, it)).and_then(|()| fs::rename(&new, path));
+        let result = fs::replace_with(path, &new, Replace::Unsynced, |file| {
+            file.write_all(&serde_json::to_vec(&saved)?)
+        });
         if let Err(error) = &result
             && !has_failed
         {

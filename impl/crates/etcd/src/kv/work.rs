@@ -9,8 +9,8 @@ use crate::{
         cost::{self, Reach},
     },
 };
+use roadstead_cluster::usage::Resource;
 use roadstead_kv::{KvError, NodeRequest, Request, Response};
-use roadstead_node::tenants::Limit;
 use roadstead_spec::{GroupId, version::Release};
 use tokio::sync::SemaphorePermit;
 use tonic::Status;
@@ -51,7 +51,7 @@ impl<'a> Work<'a> {
             charged.estimate = cost::of_keys(keys);
             if matches!(request, Request::Txn(_)) && charged.estimate > cost::transaction_max(rate)
             {
-                charged.limiter.allowance.reject(Limit::Rate);
+                charged.limiter.allowance.reject(Resource::Rate);
                 return Err(error::of_service(KvError::TooLarge));
             }
             charged.cost = charged.cost.max(charged.estimate);

@@ -14,7 +14,7 @@ pub(super) use self::watches::WatchLimits;
 
 use crate::{error, memory::Accounts, offload, passwords::Requester};
 use parking_lot::Mutex;
-use roadstead_node::tenants::{Allowance, Limit, Slot, Throttle};
+use roadstead_cluster::usage::{Allowance, Resource, Slot, Throttle};
 use roadstead_rt::time::timeout;
 use roadstead_spec::tenant::Fingerprint;
 use std::{
@@ -130,7 +130,8 @@ impl Limiter {
     /// Counts a call that has failed for lack of memory, or of a place in a queue.
     pub(super) fn note_failure(&self, method: &str, status: &Status) {
         if error::Cause::of(status) == Some(error::Cause::Overloaded) && !self.is_guest() {
-            let limit = if cost::hashes_password(method) { Limit::Logins } else { Limit::Memory };
+            let limit =
+                if cost::hashes_password(method) { Resource::Logins } else { Resource::Memory };
             self.allowance.reject(limit);
         }
     }
@@ -171,7 +172,7 @@ impl Limiter {
             return Ok(());
         }
         self.is_surplus.store(true, Relaxed);
-        self.allowance.reject(Limit::Connections);
+        self.allowance.reject(Resource::Connections);
         Err(Status::resource_exhausted(
             "roadstead: the tenant has too many connections to this node; close some, or ask your \
              operator to raise the limit",
@@ -187,7 +188,7 @@ impl Limiter {
     ) -> Result<T, Status> {
         let time = time_left.map_or(WAIT_MAX, |left| WAIT_MAX.min(left / 2));
         timeout(time, admission).await.map_err(|_| {
-            self.allowance.reject(Limit::Rate);
+            self.allowance.reject(Resource::Rate);
             // It has no cause, so it is neither retried nor counted again.
             Status::resource_exhausted(error::too_many_requests().message())
         })

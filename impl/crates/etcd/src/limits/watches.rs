@@ -5,7 +5,7 @@
 
 use super::Limiter;
 
-use roadstead_node::tenants::{Allowance, Limit, Slot};
+use roadstead_cluster::usage::{Allowance, Resource, Slot};
 use std::sync::Arc;
 use tonic::Status;
 
@@ -41,7 +41,7 @@ impl WatchLimits {
     pub(crate) fn open(&self) -> Result<Option<Slot>, Status> {
         let Some(allowance) = self.allowance() else { return Ok(None) };
         allowance.open_watch().map(Some).ok_or_else(|| {
-            allowance.reject(Limit::Watches);
+            allowance.reject(Resource::Watches);
             Status::resource_exhausted(
                 "roadstead: the tenant has too many watches on this node; cancel some, or ask your \
                  operator to raise the limit",

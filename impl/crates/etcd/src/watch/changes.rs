@@ -11,7 +11,7 @@ use super::{
     message::Events,
 };
 use roadstead_kv::{ChangesResponse, NodeRequest};
-use roadstead_node::router::Retry;
+use roadstead_rt::retry::Retry;
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
 use tonic::Status;

@@ -21,8 +21,8 @@ use super::{
 };
 use bytes::Bytes;
 use roadstead_base::{env::batch_size, flow::Permit};
+use roadstead_cluster::usage::Slot;
 use roadstead_kv::KvError;
-use roadstead_node::tenants::Slot;
 use roadstead_proto::etcdserverpb::{
     self as pb, watch_create_request::FilterType, watch_request::RequestUnion,
 };

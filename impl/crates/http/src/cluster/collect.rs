@@ -2,11 +2,11 @@
 
 use crate::error::ApiError;
 use futures_util::future::join_all;
-use roadstead_base::{
-    api_types::PeerState,
+use roadstead_api::{
     catalog::{Head, Progress},
     health::{Diagnostics, add_catalog},
     overview::NodeState,
+    types::PeerState,
 };
 use roadstead_node::{Handle, NoReport, NodeReport};
 use roadstead_rt::time::{Instant, timeout};

@@ -1,7 +1,7 @@
 //! Merges the verdict and the nodes' statistics into the JSON of `/v1/cluster`.
 
 use super::collect::{Heard, Said};
-use roadstead_base::{
+use roadstead_api::{
     health::Explainer,
     overview::{
         Election, EvacuationRow, EventRow, GroupDetail, GroupRow, NodeRow, Overview, ReplicaRow,

@@ -20,10 +20,10 @@ use axum::{
 use bytes::Bytes;
 use collect::{Heard, Responses};
 use futures_util::future::join_all;
-use roadstead_base::{
-    api_types::ErrorCode,
+use roadstead_api::{
     health::Diagnostics,
     overview::{GroupDetail, NodeState, Overview, TenantRow},
+    types::ErrorCode,
 };
 use roadstead_node::Handle;
 use roadstead_rt::time::{Instant, timeout};

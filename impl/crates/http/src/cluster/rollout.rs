@@ -8,7 +8,7 @@ use super::{
 };
 
 use futures_util::future::join_all;
-use roadstead_base::api_types::NodeStatus;
+use roadstead_api::types::NodeStatus;
 use roadstead_node::Handle;
 use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::{

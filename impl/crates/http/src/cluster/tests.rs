@@ -2,7 +2,7 @@ use super::{
     collect::{Heard, Said, believe_other_links, keep_earlier_answers, survey},
     merge,
 };
-use roadstead_base::{
+use roadstead_api::{
     catalog::Head,
     overview::{Election, Health, NodeState, Overview},
 };

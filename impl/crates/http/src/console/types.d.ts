@@ -1,4 +1,4 @@
-// The types that the console's scripts name in JSDoc. The JSON is defined in impl/crates/base/src/overview.rs.
+// The types that the console's scripts name in JSDoc. The JSON is defined in impl/crates/api/src/overview.rs.
 
 type Health = "ok" | "degraded" | "unknown" | "unavailable";
 /** What the console shows as health. A `restricted` group is full, or its tenant is suspended or deleted. */

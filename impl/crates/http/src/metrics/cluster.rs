@@ -3,7 +3,7 @@
 use super::encode::{Kind, many};
 use crate::cluster::Latest;
 use prometheus_client::registry::Registry;
-use roadstead_base::overview::Health;
+use roadstead_api::overview::Health;
 use std::collections::BTreeMap;
 
 /// There are no series before the first survey has ended.

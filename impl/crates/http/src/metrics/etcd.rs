@@ -6,7 +6,7 @@ use super::{
     etcd_meter::{CODES, EtcdMeter, Method},
 };
 use prometheus_client::registry::Registry;
-use roadstead_base::api_types::{GroupStatus, Role};
+use roadstead_api::types::{GroupStatus, Role};
 use roadstead_node::{Conditions, Observation};
 use roadstead_shard::Summary;
 use std::sync::atomic::Ordering::Relaxed;

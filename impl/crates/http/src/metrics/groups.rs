@@ -3,7 +3,7 @@
 
 use super::encode::{Kind, many, one};
 use prometheus_client::registry::Registry;
-use roadstead_base::api_types::{GroupState, GroupStatus, Role};
+use roadstead_api::types::{GroupState, GroupStatus, Role};
 use roadstead_shard::{Summary, Trouble};
 
 /// Groups that a node exports unless all are asked for. One takes about 1 kB.
@@ -202,7 +202,7 @@ pub(super) fn statuses(registry: &mut Registry, groups: &[GroupStatus], is_all: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roadstead_base::api_types::{Equivocation, Queues};
+    use roadstead_api::types::{Equivocation, Queues};
     use roadstead_shard::Size;
 
     fn follower() -> GroupStatus {

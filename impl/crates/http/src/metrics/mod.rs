@@ -24,7 +24,7 @@ use axum::{
 use encode::{Kind, one};
 use format::Format;
 use prometheus_client::registry::Registry;
-use roadstead_base::api_types::ErrorCode;
+use roadstead_api::types::ErrorCode;
 use roadstead_spec::GroupId;
 use std::sync::Arc;
 

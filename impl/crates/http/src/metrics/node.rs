@@ -3,7 +3,7 @@
 use super::encode::{Kind, NO_LABELS, many, one, times};
 use crate::process::Process;
 use prometheus_client::registry::Registry;
-use roadstead_base::api_types::{Alarm, NodeStatus, PeerState};
+use roadstead_api::types::{Alarm, NodeStatus, PeerState};
 use roadstead_node::{Conditions, NodeReport, Observation};
 use roadstead_shard::Trouble;
 use roadstead_store::stats::StorageStats;

@@ -4,11 +4,9 @@
 use super::encode::{Kind, many, one};
 use crate::cluster::Latest;
 use prometheus_client::registry::Registry;
-use roadstead_base::overview::{Health, TenantUsage};
-use roadstead_node::{
-    Handle,
-    tenants::{Limit, Usage},
-};
+use roadstead_api::overview::{Health, TenantUsage};
+use roadstead_cluster::usage::{Resource, Usage};
+use roadstead_node::Handle;
 use roadstead_spec::{
     GroupId,
     cluster::health::TenantFacts,
@@ -142,7 +140,7 @@ fn clients(registry: &mut Registry, active: &[Usage]) {
         |it| it.memory_bytes,
     );
     let rejected = active.iter().flat_map(|it| {
-        Limit::ALL.iter().map(move |limit| (&it.name, limit.as_str(), it.rejected(*limit)))
+        Resource::ALL.iter().map(move |limit| (&it.name, limit.as_str(), it.rejected(*limit)))
     });
     let about = ("tenant_rejected", "Requests rejected because they exceeded a tenant limit");
     labelled(registry, Kind::Counter, about, "resource", rejected);

@@ -2,7 +2,7 @@
 
 use super::encode::{Kind, many};
 use prometheus_client::registry::Registry;
-use roadstead_base::api_types::TransferStatus;
+use roadstead_api::types::TransferStatus;
 
 /// At most `series_max` transfers get series of their own.
 pub(super) fn register(registry: &mut Registry, all: &[TransferStatus], series_max: usize) {

@@ -8,7 +8,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use http_body_util::BodyExt;
-use roadstead_base::api_types::ErrorCode;
+use roadstead_api::types::ErrorCode;
 use roadstead_service_api::group::{Group, Unserved, parsed_bytes};
 use serde::Serialize;
 use std::sync::Arc;

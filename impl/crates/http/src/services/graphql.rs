@@ -10,7 +10,7 @@ use axum::{
     http::{HeaderMap, header},
     response::{Html, IntoResponse, Response},
 };
-use roadstead_base::api_types::ErrorCode;
+use roadstead_api::types::ErrorCode;
 use roadstead_kv::Asker;
 use roadstead_net::tls::ClientName;
 use roadstead_service_api::graphql::{

@@ -20,10 +20,8 @@ use self::replica::LocalReplica;
 use super::{api::group_id, error::ApiError};
 use axum::Router;
 use futures_util::future::BoxFuture;
-use roadstead_base::{
-    api_types::{ErrorCode, GroupStatus},
-    flow::Account,
-};
+use roadstead_api::types::{ErrorCode, GroupStatus};
+use roadstead_base::flow::Account;
 use roadstead_net::{access::Credentials, port::ConnectionSlot};
 use roadstead_node::{Handle, NodeOptions};
 use roadstead_rt::worker::Executor;

@@ -14,7 +14,8 @@ pub(super) use self::{
 
 use self::claim::Claim;
 use axum::http::{HeaderValue, Method, Request, Version, header};
-use roadstead_base::{api_types::ErrorCode, settings::Token};
+use roadstead_api::types::ErrorCode;
+use roadstead_base::settings::Token;
 use roadstead_config::Browsers;
 use roadstead_http::{
     error::ApiError, health::Terse, hosts::Hosts, refusal::Refusal, routes::group_id,

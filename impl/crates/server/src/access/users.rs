@@ -3,8 +3,8 @@
 
 use axum::body::Bytes;
 use parking_lot::Mutex;
+use roadstead_api::types::{GroupState, GroupStatus, NodeStatus, PeerState};
 use roadstead_base::{
-    api_types::{GroupState, GroupStatus, NodeStatus, PeerState},
     outcome::{Outcome, Reason, public_rejection},
     response::{Rejection, Response},
     restore::Message,

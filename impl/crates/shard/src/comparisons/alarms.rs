@@ -6,7 +6,7 @@ use crate::{
     raft::rounds::Finding,
     timers::Millis,
 };
-use roadstead_base::api_types::Alarm;
+use roadstead_api::types::Alarm;
 use roadstead_spec::{GroupId, Index, NodeId, corruption::Verdict, raft::Config};
 use roadstead_store::{GroupRecord, Protocol};
 use std::collections::BTreeMap;

@@ -9,7 +9,7 @@ use crate::{
     context::{Context, Network},
     signing::signer::Statement,
 };
-use roadstead_base::api_types::Equivocation;
+use roadstead_api::types::Equivocation;
 use roadstead_spec::{
     Index,
     pbft::{ChainDigest, Hard, Paper, Rules, epoch},

@@ -10,9 +10,9 @@ use crate::{
     member::{Extent, Length, Member},
     tail::Tail,
 };
+use roadstead_api::types::{GroupState, GroupStatus, Queues, Role};
 use roadstead_applier::Outcome;
 use roadstead_base::{
-    api_types::{GroupState, GroupStatus, Queues, Role},
     frame::Frame,
     outcome::{self, Reason},
     response::Rejection,

@@ -15,8 +15,9 @@ use crate::{
     summary::Summary,
     tail::Tail,
 };
+use roadstead_api::types::GroupStatus;
 use roadstead_applier::Outcome;
-use roadstead_base::{answer::Answer, api_types::GroupStatus, frame::Frame, response::Rejection};
+use roadstead_base::{answer::Answer, frame::Frame, response::Rejection};
 use roadstead_spec::{
     EntryId, Index, NodeId, crash, lease,
     outbox::Ticket,

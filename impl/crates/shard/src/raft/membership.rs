@@ -70,7 +70,7 @@ pub enum NotChanged {
     )]
     TooOld(NodeId),
     /// The group has a quorum, so recovery is not needed.
-    #[error("{}", roadstead_base::api_types::HAS_QUORUM)]
+    #[error("{}", roadstead_api::types::HAS_QUORUM)]
     HasQuorum,
     /// The change may still be committed.
     #[error(

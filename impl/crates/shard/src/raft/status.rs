@@ -2,7 +2,7 @@
 
 use super::{Replica, histories::explain_dispute, legacy, space};
 use crate::{context::Context, member::Member};
-use roadstead_base::api_types::{
+use roadstead_api::types::{
     Configuration, Flow, GroupState, GroupStatus, MemberProgress, Queues, Role,
 };
 use roadstead_spec::raft::{self, Paper, Rules};

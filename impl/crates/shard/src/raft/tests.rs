@@ -100,8 +100,8 @@ fn copies_share_the_bandwidth_unless_the_log_outruns_them() {
         assert_eq!(found, Some(resumes));
     }
     assert_eq!(copies.peers(), [learner]);
-    ctx.peers.links.insert(learner);
-    copies.forget_ended(&ctx.peers, &core);
+    ctx.net.links.insert(learner);
+    copies.forget_ended(&ctx.net, &core);
     assert!(copies.peers().is_empty());
 }
 
@@ -141,7 +141,7 @@ fn only_an_append_that_is_newer_than_its_removal_brings_a_member_back() {
             commit: Index(commit),
             round: Round(0),
         };
-        assert!(it.membership.accepts(&mut ctx, &it.core, NodeId(2), &append));
+        assert!(it.membership.accepts(&mut ctx.net, &it.core, NodeId(2), &append));
         assert_eq!(!it.membership.is_removed(), is_back, "{append:?}");
     }
 }

@@ -105,7 +105,7 @@ fn bundles_with_a_future_time_do_not_outlast_the_wrong_clock() {
     group.start_clocks((follower, NOW + YEAR));
     group.lose(move |sent| sent.name == "NodeHeartbeat" && sent.to == follower);
     let now = group.now;
-    let reported = &mut group.host(follower).shard.ctx.peers.clocks.reported;
+    let reported = &mut group.host(follower).shard.ctx.net.clocks.reported;
     reported.values_mut().for_each(|it| *it = ((NOW + YEAR) * 1_000 + now.0, now));
     for _ in 0..6 {
         group.write(follower, "x");

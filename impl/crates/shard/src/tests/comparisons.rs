@@ -8,8 +8,8 @@ use super::{
     },
     opening,
 };
+use roadstead_api::types::GroupState;
 use roadstead_base::{
-    api_types::GroupState,
     engine::{Batch, Durability, Engine, Space},
     response::{Rejection, Response},
     settings::Limits,

@@ -109,10 +109,10 @@ fn a_full_disk_is_reported_to_peers_and_reports_expire() {
     for (room, is_full) in [(Room::Tight, false), (Room::Full, true)] {
         let (mut ctx, peer) = (shard().ctx, NodeId(2));
         ctx.space.set(ctx.now, room);
-        ctx.space.report_if_full(ctx.options.node, &ctx.peers.links, &mut ctx.frames);
+        ctx.space.report_if_full(&mut ctx.net);
         assert!(
             take_frames(&mut ctx).iter().map(|it| it.0).eq(ctx
-                .peers
+                .net
                 .links
                 .iter()
                 .map(|it| it.0)

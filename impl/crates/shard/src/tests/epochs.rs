@@ -7,8 +7,8 @@ use crate::{
     pbft::chain::then,
     signing::batch::{batch, pack},
 };
+use roadstead_api::types::{Approval, Approvals, GroupState};
 use roadstead_base::{
-    api_types::{Approval, Approvals, GroupState},
     keys::{Keyring, SecretKey},
     response::{Rejection, Response},
     settings::Limits,

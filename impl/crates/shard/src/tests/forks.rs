@@ -33,7 +33,7 @@ fn yields(is_term_led_twice: bool, writes: usize) {
     group.host(restored).restore_disk(copy);
     group.restart(restored);
     // All restarts have one seed here, and would draw the same nonce.
-    group.host(restored).shard.ctx.random(0..=u64::MAX);
+    group.host(restored).shard.ctx.numbers.random(0..=u64::MAX);
     group.connect(lagging);
     group.elect_and_fill(restored, writes);
     assert!(group.host(lagging).log.values().take(2).all(|noop| noop.payload.is_empty()));

@@ -12,8 +12,8 @@ use super::{
 };
 use crate::{Input, Millis, Operation, Outputs, ReplyTo, Request};
 use bytes::Bytes;
+use roadstead_api::types::{GroupStatus, Queues, Role};
 use roadstead_base::{
-    api_types::{GroupStatus, Queues, Role},
     frame::{ConnId, Frame},
     response::Response,
     settings::Limits,

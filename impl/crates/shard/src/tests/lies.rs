@@ -6,7 +6,8 @@ use crate::{
     signing::batch::{batch, bundle, pack, unpack},
 };
 use bytes::Bytes;
-use roadstead_base::{api_types::GroupState, keys::SecretKey, settings::Limits};
+use roadstead_api::types::GroupState;
+use roadstead_base::{keys::SecretKey, settings::Limits};
 use roadstead_spec::{
     Index, NodeId, Term,
     pbft::{Message, Position},

@@ -7,9 +7,9 @@ use super::{
     opening,
 };
 use crate::{Input, Lifecycle, Millis};
+use roadstead_api::types::{Flow, GroupState, Role};
 use roadstead_applier::{Done, GroupKey, Outcome};
 use roadstead_base::{
-    api_types::{Flow, GroupState, Role},
     response::{Rejection, Response},
     settings::Limits,
 };
@@ -316,7 +316,7 @@ fn a_former_member_is_added_again_by_a_leader_that_its_log_does_not_name() {
     let log = group.host(first).copy_disk();
     group.host(former).restore_disk(log);
     group.restart(former);
-    group.host(former).shard.ctx.peers.may_lie.insert(next);
+    group.host(former).shard.ctx.net.may_lie.insert(next);
     group.lose(move |sent| sent.to == former && sent.name != "Heartbeat");
     change(&mut group, first, vec![first], vec![former]);
     group.disconnect(former);

@@ -94,7 +94,7 @@ fn one_reachable_pbft_member_brings_the_signatures_for_a_moved_node() {
 fn a_raft_member_names_only_nodes_that_are_in_no_pbft_group() {
     for (signer, expected) in [(NodeId(2), Some(address(0, RIGHT))), (SOUGHT, None)] {
         let mut group = searching(Kind::Raft);
-        group.host(CALLER).shard.ctx.peers.may_lie.insert(signer);
+        group.host(CALLER).shard.ctx.net.may_lie.insert(signer);
         set(&mut group, 2, 7, RIGHT);
         assert_eq!(learnt(&mut group), expected);
     }

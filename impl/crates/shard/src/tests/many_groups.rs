@@ -2,7 +2,8 @@
 
 use super::{cluster::Cluster, host::Host};
 use crate::{Input, Millis, Operation, ReplyTo, Request, leadership::CAMPAIGNS_MAX};
-use roadstead_base::{api_types::Role, response::Response, settings::Timers};
+use roadstead_api::types::Role;
+use roadstead_base::{response::Response, settings::Timers};
 use roadstead_spec::{GroupId, wire::SMALL_BYTES_MAX};
 use roadstead_store::Backlog;
 

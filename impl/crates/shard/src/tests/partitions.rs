@@ -2,7 +2,8 @@
 //! and how long it takes.
 
 use super::group::{GROUP, Group, Kind, between};
-use roadstead_base::{api_types::Role, settings::Limits};
+use roadstead_api::types::Role;
+use roadstead_base::settings::Limits;
 use roadstead_spec::{
     Index, NodeId,
     raft::Goal,
@@ -227,7 +228,7 @@ fn an_awake_leader_acts_on_steady_reports_with_its_next_tick() {
     let (follower, third, all) = (group.follower, group.third, group.nodes());
     group.lose(|it| it.name == "Reach");
     group.fill(1, 10);
-    let reach = &mut group.host(group.leader).shard.ctx.peers.nodes.topology.reach;
+    let reach = &mut group.host(group.leader).shard.ctx.net.nodes.topology.reach;
     reach.receive(follower, &Report { hears_you: false, reaches: vec![third].into() });
     reach.receive(third, &Report { hears_you: true, reaches: all.into() });
     (0..=STEADY_TIMEOUTS).for_each(|_| _ = reach.age());

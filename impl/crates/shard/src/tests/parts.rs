@@ -34,7 +34,7 @@ fn started(kind: Kind, node: NodeId) -> Shard {
     for _ in 0..4 {
         host.turn(Millis(0));
     }
-    host.shard.ctx.peers.links.extend(members.into_iter().filter(|it| *it != node));
+    host.shard.ctx.net.links.extend(members.into_iter().filter(|it| *it != node));
     host.shard
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn pbft_replica(node: u32) -> (Context, pbft::Replica) {
 /// The frames that were sent since the last call, each with its receiver and lane.
 pub(crate) fn take_frames(ctx: &mut Context) -> Vec<(u32, Lane, Frame)> {
     let mut all = Vec::new();
-    for ((to, lane), bytes) in ctx.frames.take() {
+    for ((to, lane), bytes) in ctx.net.frames.take() {
         all.extend(frames(Version::Extended, bytes).into_iter().map(|it| (to.0, lane, it)));
     }
     all

@@ -5,7 +5,8 @@ use super::{
     host::Host,
 };
 use crate::{Lifecycle, Millis};
-use roadstead_base::{api_types::GroupState, settings::Limits};
+use roadstead_api::types::GroupState;
+use roadstead_base::settings::Limits;
 use roadstead_spec::{
     Index, NodeId,
     raft::{Goal, HardState},
@@ -95,7 +96,7 @@ fn a_member_answers_the_recovery_of_a_voter_that_it_does_not_trust() {
     assert_eq!(group.status(leader).members.len(), 2);
     group.disconnect(voter);
     group.within(10_000, |it| it.leads().is_none());
-    group.host(learner).shard.ctx.peers.may_lie.insert(voter);
+    group.host(learner).shard.ctx.net.may_lie.insert(voter);
     group.connect(learner);
     group.host(voter).replace_disk();
     group.restart(voter);

@@ -16,7 +16,7 @@ const FRAME_BYTES: usize = 128 << 10;
 
 fn context() -> Context {
     let mut ctx = Shard::new(options(NodeId(1)), 0).ctx;
-    ctx.peers.links.insert(id(0).peer);
+    ctx.net.links.insert(id(0).peer);
     ctx
 }
 
@@ -25,12 +25,12 @@ const fn id(group: u32) -> Id {
 }
 
 fn due(ctx: &mut Context) -> Vec<u32> {
-    from_fn(|| ctx.next_transfer()).map(|id| id.local.0).collect()
+    from_fn(|| ctx.transfers.next(&ctx.options, &ctx.net)).map(|id| id.local.0).collect()
 }
 
 fn send_frame(ctx: &mut Context, group: u32, margin: Margin, entries: u64) -> bool {
     ctx.transfers.follow_log(ctx.now, id(group), margin, entries);
-    let may_send = ctx.may_transfer(id(group));
+    let may_send = ctx.transfers.may_send(&ctx.options, &ctx.net, id(group));
     if may_send {
         ctx.transfers.sent(id(group), FRAME_BYTES);
     }
@@ -69,10 +69,10 @@ fn a_replica_that_does_not_respond_blocks_no_other() {
     assert_eq!((0..99).filter(|_| send_frame(ctx, 1, URGENT, 1)).count(), 8);
     assert_eq!((0..99).filter(|_| send_frame(ctx, 2, USUAL, 1)).count(), 1);
     ctx.now = ctx.now.plus(10_001);
-    ctx.tick_transfers();
+    ctx.transfers.tick(ctx.now, &ctx.options, &ctx.net);
     assert_eq!(ctx.transfers.in_flight(NodeId(2)), 0);
     assert_eq!(due(ctx), [1, 2]);
     ctx.now = ctx.now.plus(50_000);
-    ctx.tick_transfers();
+    ctx.transfers.tick(ctx.now, &ctx.options, &ctx.net);
     assert!(!ctx.transfers.contains(id(1)));
 }

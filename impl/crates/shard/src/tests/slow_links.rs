@@ -1,7 +1,8 @@
 //! Tests of a member that catches up over a link that is slow, but loses nothing.
 
 use super::group::{Group, Kind, between, on};
-use roadstead_base::{api_types::Alarm, settings::Limits};
+use roadstead_api::types::Alarm;
+use roadstead_base::settings::Limits;
 use roadstead_spec::wire::body::{PbftBody, StateTransfer};
 
 on! {
@@ -129,7 +130,7 @@ fn a_restarted_pbft_member_gets_no_chunks_of_its_earlier_transfer() {
     assert!(!group.sent("Piece").is_empty());
     let third = group.third;
     group.restart(third);
-    group.hosts.values_mut().for_each(|host| _ = host.shard.ctx.peers.boots.insert(third, 2));
+    group.hosts.values_mut().for_each(|host| _ = host.shard.ctx.net.boots.insert(third, 2));
     group.sent.clear();
     group.within(5_000, |group| !group.sent("Offer").is_empty());
     assert_eq!(group.sent("Piece").len(), 0);

@@ -2,7 +2,8 @@
 
 use super::group::{Group, Kind, between, on};
 use crate::Input;
-use roadstead_base::{api_types::Flow, settings::Limits};
+use roadstead_api::types::Flow;
+use roadstead_base::settings::Limits;
 use roadstead_store::space::Room;
 
 on! {

@@ -1,13 +1,17 @@
 //! Writes dump files: a node's last trace records before a failure.
 
 use parking_lot::Mutex;
-use roadstead_base::env::fs;
+use roadstead_base::env::fs::{self, Replace};
 use roadstead_spec::{
     NodeId,
     trace::file::{DUMP_MAGIC, DumpHeader, Header, encode_frame},
 };
-use roadstead_store::private_folder;
-use std::{ffi::OsStr, io, path::PathBuf, sync::Arc};
+use std::{
+    ffi::OsStr,
+    io::{self, Write},
+    path::PathBuf,
+    sync::Arc,
+};
 
 /// Dumps of a node that its folder takes, over all boots. None is ever deleted or overwritten,
 /// since the first ones tell most about a node that fails again and again; so there must be an end.
@@ -49,7 +53,7 @@ impl Dumps {
     /// # Errors
     /// When the folder cannot be written or has [`DUMPS_MAX`] dumps of this node.
     pub fn write(&self, dump: &Dump) -> io::Result<PathBuf> {
-        private_folder(&self.folder)?;
+        fs::create_private_dir(&self.folder)?;
         let _alone = self.writing.lock();
         let path = self.free_path()?;
         let mut bytes = DUMP_MAGIC.to_vec();
@@ -59,7 +63,8 @@ impl Dumps {
         // It gets its name when it is whole: a torn one, on a full disk, would take the place of
         // one that says more.
         let unnamed = path.with_extension("part");
-        let written = fs::write(&unnamed, &bytes).and_then(|()| fs::rename(&unnamed, &path));
+        let written =
+            fs::replace_with(&path, &unnamed, Replace::Unsynced, |it| it.write_all(&bytes));
         written.inspect_err(|_| drop(fs::remove_file(&unnamed)))?;
         Ok(path)
     }

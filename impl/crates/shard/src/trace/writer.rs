@@ -2,7 +2,6 @@
 
 use roadstead_base::env::fs::{self, File, Mode};
 use roadstead_spec::trace::file::{Header, MAGIC, encode_frame, file_name};
-use roadstead_store::private_folder;
 use std::{
     io::{self, Write},
     path::{Path, PathBuf},
@@ -22,7 +21,7 @@ impl TraceFile {
     /// When the folder cannot be written, or holds this boot already: another run's records are
     /// never touched.
     pub fn create(folder: &Path, header: &Header) -> io::Result<Self> {
-        private_folder(folder)?;
+        fs::create_private_dir(folder)?;
         let path = folder.join(file_name(header.node, header.boot));
         let mut file = fs::open(&path, Mode::CreateNew(0o666))?;
         let mut bytes = MAGIC.to_vec();

@@ -2,7 +2,7 @@
 
 use super::{Id, Margin, Phase, Transfer, Transfers};
 use crate::{options::ShardOptions, timers::Millis};
-use roadstead_base::api_types::{Alarm, TransferStatus};
+use roadstead_api::types::{Alarm, TransferStatus};
 use roadstead_spec::{GroupId, NodeId};
 use roadstead_store::Local;
 

@@ -11,8 +11,8 @@ use crate::{
     context::Context,
     tests::parts::{self, LOCAL, first_time},
 };
+use roadstead_api::types::TransferStatus;
 use roadstead_applier::{Chunk, GroupKey, Job, TransferId, Work};
-use roadstead_base::api_types::TransferStatus;
 use roadstead_spec::{Incarnation, Index, NodeId};
 use roadstead_store::{Local, LogSize, space::Room};
 use std::iter::from_fn;
@@ -32,7 +32,7 @@ fn context() -> Context {
     let mut ctx = parts::context();
     ctx.options.limits.snapshot_window_bytes = WINDOW;
     ctx.options.limits.peer_queue_bytes = 10_000;
-    ctx.peers.links.insert(PEER);
+    ctx.net.links.insert(PEER);
     ctx
 }
 
@@ -47,7 +47,7 @@ fn congested(senders: u32) -> Context {
 }
 
 fn turns(ctx: &mut Context) -> Vec<u32> {
-    from_fn(|| ctx.next_transfer()).take(100).map(|it| it.local.0).collect()
+    from_fn(|| ctx.transfers.next(&ctx.options, &ctx.net)).take(100).map(|it| it.local.0).collect()
 }
 
 #[test]
@@ -84,14 +84,17 @@ fn waiting_transfers_resume_by_urgency_and_then_by_length() {
         [(1, Margin::LEARNER, 1), (2, USUAL, 9), (3, USUAL, 5), (4, URGENT, 50)]
     {
         ctx.transfers.follow_log(ctx.now, id(local), margin, entries);
-        assert!(!ctx.may_transfer(id(local)));
+        assert!(!ctx.transfers.may_send(&ctx.options, &ctx.net, id(local)));
     }
     assert!(turns(&mut ctx).is_empty());
     (11..15).for_each(|local| ctx.transfers.release(id(local), WINDOW - 1));
-    assert!(!ctx.may_transfer(id(3)) && ctx.may_transfer(id(4)));
-    ctx.quotas.bulk_room.insert(PEER, 0);
-    assert!(!ctx.may_transfer(id(3)) && turns(&mut ctx).is_empty());
-    ctx.quotas.bulk_room.insert(PEER, 1);
+    assert!(
+        !ctx.transfers.may_send(&ctx.options, &ctx.net, id(3))
+            && ctx.transfers.may_send(&ctx.options, &ctx.net, id(4))
+    );
+    ctx.net.bulk_room.insert(PEER, 0);
+    assert!(!ctx.transfers.may_send(&ctx.options, &ctx.net, id(3)) && turns(&mut ctx).is_empty());
+    ctx.net.bulk_room.insert(PEER, 1);
     assert_eq!(turns(&mut ctx), [3, 2, 1]);
 }
 
@@ -105,9 +108,9 @@ fn a_full_window_allows_one_frame_each_to_four_transfers_and_to_running_snapshot
     ctx.transfers.follow_log(ctx.now, id(2), USUAL, 1);
     assert!(ctx.transfers.sends_log(id(2)));
     for local in [2, 1] {
-        assert!(ctx.may_transfer(id(local)));
+        assert!(ctx.transfers.may_send(&ctx.options, &ctx.net, id(local)));
         ctx.transfers.sent(id(local), 1);
-        assert!(!ctx.may_transfer(id(local)));
+        assert!(!ctx.transfers.may_send(&ctx.options, &ctx.net, id(local)));
     }
     assert!(!congested(32).transfers.are_many() && congested(33).transfers.are_many());
 }
@@ -116,7 +119,7 @@ fn a_full_window_allows_one_frame_each_to_four_transfers_and_to_running_snapshot
 fn only_one_more_urgent_snapshot_begins_while_others_wait_for_the_window() {
     for (margin, begun) in [(Margin::LEARNER, 0), (USUAL, 0), (URGENT, 1)] {
         let mut ctx = congested(4);
-        assert!(!ctx.may_transfer(id(11)));
+        assert!(!ctx.transfers.may_send(&ctx.options, &ctx.net, id(11)));
         (1..=2).for_each(|local| ctx.transfers.queue_snapshot(ctx.now, id(local), margin));
         assert_eq!(turns(&mut ctx).len(), begun, "{margin:?}");
     }
@@ -150,7 +153,7 @@ fn a_silent_log_transfer_first_leaves_the_window_and_then_expires() {
         ctx.transfers.acknowledged(Millis(3_000), id, 10);
         for now in std::collections::BTreeSet::from([released - 1, released, ended - 1, ended]) {
             ctx.now = Millis(now);
-            ctx.tick_transfers();
+            ctx.transfers.tick(ctx.now, &ctx.options, &ctx.net);
             assert_eq!(ctx.transfers.in_flight(id.peer), if now < released { 20 } else { 0 });
             assert_eq!(ctx.transfers.contains(id), now < ended, "node {peer} at {now}");
         }
@@ -163,10 +166,13 @@ fn waiting_for_a_turn_does_not_count_as_silence() {
         let mut ctx = congested(4);
         ctx.transfers.follow_log(ctx.now, id(1), USUAL, 1);
         ctx.transfers.queue_snapshot(ctx.now, id(2), USUAL);
-        assert!(!ctx.may_transfer(id(1)) && !ctx.may_transfer(id(11)));
-        ctx.peers.links.retain(|_| is_connected);
+        assert!(
+            !ctx.transfers.may_send(&ctx.options, &ctx.net, id(1))
+                && !ctx.transfers.may_send(&ctx.options, &ctx.net, id(11))
+        );
+        ctx.net.links.retain(|_| is_connected);
         ctx.now = Millis(100_000);
-        ctx.tick_transfers();
+        ctx.transfers.tick(ctx.now, &ctx.options, &ctx.net);
         assert_eq!(
             [1, 2, 11].map(|it| ctx.transfers.contains(id(it))),
             [is_connected, true, false]
@@ -255,10 +261,12 @@ fn only_chunks_from_before_a_refused_probe_are_resent() {
     for (next, goes_on, resent) in [(0, false, 3), (1, true, 3), (3, true, 1), (4, true, 0)] {
         let (mut ctx, mut stream) = streaming();
         stream.acknowledge(ctx.now, &mut ctx.transfers, 1);
-        assert!(stream.on_refusal(&mut ctx, next) && send(&mut ctx, &mut stream).is_empty());
+        assert!(
+            stream.on_refusal(&mut ctx.transfers, next) && send(&mut ctx, &mut stream).is_empty()
+        );
         await_probe(&mut ctx, &mut stream);
         stream.acknowledge(ctx.now, &mut ctx.transfers, next.min(3));
-        assert_eq!(stream.on_refusal(&mut ctx, next), goes_on);
+        assert_eq!(stream.on_refusal(&mut ctx.transfers, next), goes_on);
         assert_eq!(send(&mut ctx, &mut stream).len(), resent, "{next}");
     }
 }
@@ -280,8 +288,9 @@ fn refusals_of_frames_from_before_a_resend_are_ignored() {
         assert_eq!(send(&mut ctx, &mut stream), [1, 2, 3, 4, 5]);
         stream.acknowledge(ctx.now, &mut ctx.transfers, acknowledged);
         await_probe(&mut ctx, &mut stream);
-        let rewinds =
-            |_| stream.on_refusal(&mut ctx, acknowledged) && stream.chunks_in_flight() == 0;
+        let rewinds = |_| {
+            stream.on_refusal(&mut ctx.transfers, acknowledged) && stream.chunks_in_flight() == 0
+        };
         assert_eq!((0..30).position(rewinds), Some(ignored));
     }
 }
@@ -362,7 +371,7 @@ fn an_alarm_reports_how_fast_the_backlog_has_grown_over_ten_timeouts() {
         if is_paced {
             ctx.transfers.paced(PEER);
         }
-        ctx.tick_transfers();
+        ctx.transfers.tick(ctx.now, &ctx.options, &ctx.net);
         let alarm = shard.reports().falling_behind().next();
         assert_eq!(alarm.as_ref().map(|it| it.seconds), expected.map(|it| it.0), "at {now}");
         assert!(
@@ -370,7 +379,7 @@ fn an_alarm_reports_how_fast_the_backlog_has_grown_over_ten_timeouts() {
             "at {now}"
         );
     }
-    shard.ctx.peers.links.clear();
-    shard.ctx.tick_transfers();
+    shard.ctx.net.links.clear();
+    shard.ctx.transfers.tick(shard.ctx.now, &shard.ctx.options, &shard.ctx.net);
     assert_eq!(shard.reports().falling_behind().count(), 0);
 }

@@ -9,7 +9,7 @@ use crate::sim::{
         handle, retry,
     },
 };
-use roadstead_base::tenants::TenantResponse;
+use roadstead_api::tenants::TenantResponse;
 use roadstead_rt::time::timeout;
 use roadstead_spec::{
     cluster::{Limit, TenantChange, TenantRequest, TenantSettings},

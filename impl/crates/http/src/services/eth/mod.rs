@@ -11,7 +11,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use roadstead_base::api_types::{ErrorCode, GroupStatus};
+use roadstead_api::types::{ErrorCode, GroupStatus};
 use roadstead_service_api::{
     eth::{Chain, ETH_MESSAGE_BYTES_MAX, Session},
     group::Group,

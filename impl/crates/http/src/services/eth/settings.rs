@@ -9,7 +9,7 @@ use axum::{
     Extension, Json,
     extract::{Path, State},
 };
-use roadstead_base::api_types::ErrorCode;
+use roadstead_api::types::ErrorCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

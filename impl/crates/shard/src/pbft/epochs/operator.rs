@@ -2,8 +2,8 @@
 
 use super::{super::Replica, reconfiguration::Reconfiguration};
 use crate::{condition::rekey_advice, context::Context};
+use roadstead_api::types::{Approval, Approvals, Configuration, PendingChange};
 use roadstead_base::{
-    api_types::{Approval, Approvals, Configuration, PendingChange},
     epochs::Epoch,
     keys::{NotPublicKey, PublicKey},
 };

@@ -72,7 +72,7 @@ fn adding(approvers: &[u32]) -> (Context, Replica) {
         let ballots = vec![(ballot.clone(), pbft_replica(*by).1.core.signer.sign_ballot(&ballot))];
         it.on_epoch_frame(&mut ctx, NodeId(*by), EpochBody::Ballots { epoch: 0, name, ballots });
     }
-    ctx.peers.links.insert(NodeId(5));
+    ctx.net.links.insert(NodeId(5));
     (ctx, it)
 }
 
@@ -91,7 +91,7 @@ fn a_change_is_shown_with_one_approval_and_under_way_with_a_quorum() {
         );
         assert!(change.text.starts_with("add 5: ") && change.text.ends_with(text), "{change:?}");
         assert_eq!(it.reconfiguration().configuration().changing, missing == 0);
-        assert_eq!(it.reconfiguration().uninformed(&ctx.peers).len(), usize::from(missing == 0));
+        assert_eq!(it.reconfiguration().uninformed(&ctx.net).len(), usize::from(missing == 0));
     }
 }
 
@@ -104,11 +104,11 @@ fn a_connected_newcomer_is_invited_once_per_timeout_until_it_has_the_group() {
         assert_eq!(take_frames(&mut ctx).len(), usize::from(is_invited), "at {now}");
     }
     it.epoch.handover.informed.insert(node);
-    assert_eq!(it.reconfiguration().uninformed(&ctx.peers), []);
+    assert_eq!(it.reconfiguration().uninformed(&ctx.net), []);
     it.peers.absent.insert(node);
-    assert_eq!(it.reconfiguration().uninformed(&ctx.peers), [node]);
-    ctx.peers.links.remove(&node);
-    assert_eq!(it.reconfiguration().uninformed(&ctx.peers), []);
+    assert_eq!(it.reconfiguration().uninformed(&ctx.net), [node]);
+    ctx.net.links.remove(&node);
+    assert_eq!(it.reconfiguration().uninformed(&ctx.net), []);
 }
 
 #[test]

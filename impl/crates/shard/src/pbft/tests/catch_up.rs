@@ -89,7 +89,7 @@ fn the_timeout_doubles_four_times_and_then_a_state_is_needed() {
     let (mut ctx, mut it) = behind(Some(99), 99, 2);
     for due in [0, 500, 1_500, 3_500, 7_500, 15_500, 23_500] {
         assert_eq!(first_time(&mut ctx, |ctx| !fetch(ctx, &mut it, true).is_empty()), Some(due));
-        assert_eq!(it.epoch.catch_up.needs_state(&ctx.peers, &it.core, &it.peers), due >= 7_500);
+        assert_eq!(it.epoch.catch_up.needs_state(&ctx.net, &it.core, &it.peers), due >= 7_500);
     }
 }
 

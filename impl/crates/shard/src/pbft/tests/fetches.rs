@@ -182,9 +182,9 @@ fn pongs_distinguish_a_lost_response_from_a_congested_link() {
         (&[3, 4], false, Some((0, true)), (false, false, 0)),
     ] {
         let ((mut ctx, Replica { core, .. }), mut timer) = (pbft_replica(1), FetchTimer::default());
-        ctx.peers.links = connected.iter().copied().map(NodeId).collect();
+        ctx.net.links = connected.iter().copied().map(NodeId).collect();
         timer.is_announced = is_announced;
-        let number = ctx.number() + 1;
+        let number = ctx.numbers.next() + 1;
         let mut pings = |timer: &mut FetchTimer, now| {
             ctx.now = Millis(now);
             timer.ping_if_due(&mut ctx, &core);
@@ -210,12 +210,12 @@ fn pongs_distinguish_a_lost_response_from_a_congested_link() {
 #[test]
 fn sources_get_equal_shares_of_time_and_a_failed_one_comes_last() {
     let ((ctx, Replica { core, .. }), mut sources) = (pbft_replica(1), Sources::default());
-    let mut equals = [(); 3].map(|()| sources.choose(&ctx.peers, &core).unwrap().0);
+    let mut equals = [(); 3].map(|()| sources.choose(&ctx.net, &core).unwrap().0);
     equals.sort_unstable();
     assert_eq!(equals, [2, 3, 4]);
     let mut fetches = [0; 3];
     for _ in 0..32 {
-        let source = sources.choose(&ctx.peers, &core).unwrap();
+        let source = sources.choose(&ctx.net, &core).unwrap();
         fetches[source.0 as usize - 2] += 1;
         sources.record(source, [10, 20, 100][source.0 as usize - 2], true);
     }
@@ -223,7 +223,7 @@ fn sources_get_equal_shares_of_time_and_a_failed_one_comes_last() {
     for (source, ms, has_succeeded) in [(2, 500, true), (3, 0, false), (4, 0, false)] {
         sources.record(NodeId(source), ms, has_succeeded);
     }
-    assert!((0..3).all(|_| sources.choose(&ctx.peers, &core) == Some(NodeId(2))));
+    assert!((0..3).all(|_| sources.choose(&ctx.net, &core) == Some(NodeId(2))));
 }
 
 /// A member at 1,000 ms that has committed 50 entries, of which the peer has reported 20.
@@ -270,7 +270,7 @@ fn a_silent_laggard_is_forgotten_sooner_if_it_is_disconnected() {
     for (is_connected, end) in [(true, 63_000), (false, 5_000)] {
         let (mut ctx, mut replica) = with_laggard(1);
         replica.laggards.on_committed(Millis(3_000), PEER, Index(21));
-        ctx.peers.links.retain(|_| is_connected);
+        ctx.net.links.retain(|_| is_connected);
         for now in [end - 1, end] {
             ctx.now = Millis(now);
             replica.track_laggards(&mut ctx);
@@ -282,18 +282,17 @@ fn a_silent_laggard_is_forgotten_sooner_if_it_is_disconnected() {
 #[test]
 fn a_laggard_is_dispensable_while_the_others_are_a_quorum() {
     let (mut ctx, mut replica) = with_laggard(1);
-    let margins =
-        [2, 4, 9].map(|it| replica.laggards.margin(&ctx.peers, &replica.core, NodeId(it)));
+    let margins = [2, 4, 9].map(|it| replica.laggards.margin(&ctx.net, &replica.core, NodeId(it)));
     assert_eq!(margins, [Margin::new(2, 3), Margin::new(3, 3), Margin::LEARNER]);
     for last in [51, 50, 49] {
         replica.peers.standings.insert(PEER, Standing { last: Index(last), ..Standing::default() });
         assert_eq!(
-            replica.laggards.is_dispensable(&ctx.peers, &replica.core, &replica.peers, PEER),
+            replica.laggards.is_dispensable(&ctx.net, &replica.core, &replica.peers, PEER),
             last == 49
         );
     }
-    ctx.peers.links.remove(&NodeId(2));
-    assert!(!replica.laggards.is_dispensable(&ctx.peers, &replica.core, &replica.peers, PEER));
+    ctx.net.links.remove(&NodeId(2));
+    assert!(!replica.laggards.is_dispensable(&ctx.net, &replica.core, &replica.peers, PEER));
 }
 
 #[test]
@@ -303,6 +302,6 @@ fn a_proposal_is_neither_sent_nor_retransmitted_to_a_dispensable_laggard() {
     let proposal = Message::PrePrepare { view: it.core.view(), prev: at(50, 1), end: at(51, 1) };
     (1..=4).for_each(|to| it.sending().send(&mut ctx, NodeId(to), proposal.clone(), &[]));
     assert_eq!(receivers(&mut ctx, "PrePrepare"), [2, 3]);
-    it.sending().retransmit(&mut ctx);
+    it.sending().retransmit(&ctx.options, &mut ctx.net);
     assert_eq!(receivers(&mut ctx, "PrePrepare"), [2, 3]);
 }

@@ -10,7 +10,7 @@ use crate::{
     tests::parts::{pbft_replica, receivers},
 };
 use bytes::Bytes;
-use roadstead_base::api_types::Role;
+use roadstead_api::types::Role;
 use roadstead_spec::{
     Index, NodeId, Term,
     pbft::{Certificate, Event, Log, Message, Phase},
@@ -83,7 +83,7 @@ fn a_learner_may_only_ask_and_questions_do_not_count_towards_a_quorum() {
     ] {
         let ((mut ctx, mut it), from) = (pbft_replica(1), NodeId(from));
         it.core.learners.push(NodeId(5));
-        ctx.peers.links.insert(from);
+        ctx.net.links.insert(from);
         it.receive(&mut ctx, from, body, &Bytes::new()).unwrap();
         ctx.now = Millis(7);
         it.hear_sleeper(&ctx, from);
@@ -118,7 +118,7 @@ fn the_status_says_why_there_is_no_leader() {
         (4, false, true, true, "not being committed"),
     ] {
         let (mut ctx, mut it) = pbft_replica(1);
-        ctx.peers.links.remove(&NodeId(4));
+        ctx.net.links.remove(&NodeId(4));
         it.absent_at(NodeId(absent));
         (it.epoch.timer.is_cut_off, it.epoch.timer.is_unserved) = (is_cut_off, is_unserved);
         it.core.state.hard.entered = entered;
@@ -145,7 +145,7 @@ fn reads_bypass_the_log_only_if_space_is_short_and_a_quorum_is_connected() {
     {
         let (mut ctx, it) = pbft_replica(1);
         ctx.space.set(ctx.now, room);
-        ctx.peers.links = (2..2 + connected).map(NodeId).collect();
+        ctx.net.links = (2..2 + connected).map(NodeId).collect();
         assert_eq!(read_index::is_used(&ctx, &it.core), expected, "{connected} connected");
     }
 }
@@ -157,7 +157,7 @@ fn a_proposal_is_retransmitted_until_it_is_committed() {
     it.epoch.sender.sign(&mut ctx.records, &it.core, &it.log, &it.epoch.votes, proposal);
     for (committed, expected) in [(4, &[2, 3, 4][..]), (5, &[])] {
         it.core.state.log = Log::new(at(committed, 1), Vec::new());
-        it.sending().retransmit(&mut ctx);
+        it.sending().retransmit(&ctx.options, &mut ctx.net);
         assert_eq!(receivers(&mut ctx, "PrePrepare"), expected);
     }
 }

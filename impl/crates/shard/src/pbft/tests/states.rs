@@ -239,7 +239,7 @@ fn serving() -> (Context, Core, StateSender) {
     it.on_wanted(&mut ctx, &core, NodeId(4), Margin::LEARNER);
     it.on_checkpoint(&mut ctx, &core, point(4));
     assert!(it.serves(NodeId(4)) && !it.serves(NodeId(3)) && !it.wants_checkpoint());
-    ctx.next_transfer().unwrap();
+    ctx.transfers.next(&ctx.options, &ctx.net).unwrap();
     it.pump(&mut ctx, &core);
     assert!(it.wants_checkpoint());
     it.on_checkpoint(&mut ctx, &core, point(5));
@@ -256,7 +256,7 @@ fn a_snapshot_that_is_not_accepted_is_closed_unless_its_digest_is_pending() {
         (true, true, true, Some(60)),
     ] {
         let (mut ctx, core, mut it) = serving();
-        it.offer(&mut ctx, &core, &proof(&[], if is_offered { 5 } else { 6 }, b"a"));
+        it.offer(&mut ctx.net, &core, &proof(&[], if is_offered { 5 } else { 6 }, b"a"));
         ctx.out.jobs.clear();
         let found = (1..70).find(|second| {
             ctx.now = Millis(second * 1_000);
@@ -274,7 +274,7 @@ fn a_snapshot_that_is_not_accepted_is_closed_unless_its_digest_is_pending() {
 #[test]
 fn an_offer_ends_when_its_receiver_has_committed_as_far() {
     let (mut ctx, core, mut it) = serving();
-    it.offer(&mut ctx, &core, &proof(&[], 5, b"a"));
+    it.offer(&mut ctx.net, &core, &proof(&[], 5, b"a"));
     for (by, index, ends) in [(3, 5, false), (4, 4, false), (4, 5, true)] {
         it.on_committed(&mut ctx, &core, NodeId(by), Index(index));
         assert_eq!(it.is_idle(), ends);

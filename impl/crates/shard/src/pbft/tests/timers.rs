@@ -60,7 +60,7 @@ fn each_cause_of_a_complaint_has_its_own_timeout() {
         timer.on_wake(since);
         match cause {
             Silence => heard = since,
-            Disconnect => (heard, ctx.peers.links) = (since, [].into()),
+            Disconnect => (heard, ctx.net.links) = (since, [].into()),
             Request => request = Some(since),
             Relay => timer.on_relay(since, NodeId(3), (1, 1)),
             OpenBatch => core.state.log = open_batches(1),

@@ -34,9 +34,9 @@ fn an_operator_learns_why_a_target_is_unfit() {
     assert!(may_lead(&ctx, PEER) && matches!(transfer_to(&ctx, &it.core, PEER), Ok(Some(_))));
     assert_eq!(transfer_to(&ctx, &it.core, NodeId(1)), Ok(None));
     ctx.leadership.targets.declined(ctx.now, PEER);
-    ctx.peers.links.remove(&NodeId(3));
-    ctx.peers.links.remove(&NodeId(4));
-    ctx.peers.legacy.up(ctx.now, NodeId(1), NodeId(4), roadstead_base::frame::ConnId(1));
+    ctx.net.links.remove(&NodeId(3));
+    ctx.net.links.remove(&NodeId(4));
+    ctx.net.legacy.up(ctx.now, NodeId(1), NodeId(4), roadstead_base::frame::ConnId(1));
     let reasons =
         [NotPassedOn::Stops, NotPassedOn::Away, NotPassedOn::TooOld, NotPassedOn::NoMember];
     for (to, reason) in (2..).map(NodeId).zip(reasons) {

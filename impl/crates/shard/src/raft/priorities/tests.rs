@@ -62,8 +62,8 @@ fn an_outranked_leader_listens_first_and_waits_for_the_peer_to_settle_unless_its
     ] {
         let (mut ctx, mut it) = leader();
         ctx.leadership.priorities.own.set(None, own);
-        let epoch = ctx.peers.nodes.liveness.epoch();
-        ctx.peers.nodes.liveness.hear(PEER, epoch);
+        let epoch = ctx.net.nodes.liveness.epoch();
+        ctx.net.nodes.liveness.hear(PEER, epoch);
         (ctx.now, it.preference.elected) = (Millis(connected), Millis(elected));
         ctx.leadership.is_stopping = stops;
         ctx.leadership.targets.up(ctx.now, PEER, false);
@@ -97,8 +97,8 @@ fn a_peer_that_reconnects_does_not_end_a_backoff() {
     for backoff in backoffs {
         let (mut ctx, mut it) = leader();
         ctx.leadership.priorities.own.set(None, 0);
-        let epoch = ctx.peers.nodes.liveness.epoch();
-        ctx.peers.nodes.liveness.hear(PEER, epoch);
+        let epoch = ctx.net.nodes.liveness.epoch();
+        ctx.net.nodes.liveness.hear(PEER, epoch);
         it.on_offer(ctx.now, &mut ctx.leadership, PEER, OFFER);
         backoff(&mut it.preference).begin(0, 60_000);
         for (now, transfers) in [(59_999, false), (60_000, true)] {

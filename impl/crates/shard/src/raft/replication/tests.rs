@@ -82,7 +82,7 @@ fn a_frame_carries_as_many_entries_as_fit_and_at_least_one() {
         ctx.options.limits.max_frame_bytes = bytes;
         it.log.tail.extend(Index(11), &entries(1, 6));
         assert_eq!(append(&mut ctx, &mut it, 11, 16), frames);
-        assert_eq!(ctx.reports.counters.messages_sent, 1);
+        assert_eq!(ctx.net.messages_sent, 1);
     }
 }
 
@@ -148,12 +148,12 @@ fn entries_from_the_disk_are_sent_only_if_they_are_those_of_the_append() {
 #[test]
 fn an_append_that_waited_for_room_leaves_when_its_transfer_resumes() {
     let (mut ctx, mut it) = raft_replica();
-    ctx.quotas.bulk_room.insert(PEER, 0);
+    ctx.net.bulk_room.insert(PEER, 0);
     it.log
         .tail
         .push(Index(11), Entry { payload: vec![7; 1 << 20].into(), ..entries(1, 1).remove(0) });
     assert_eq!(append(&mut ctx, &mut it, 11, 11), 0);
-    ctx.quotas.bulk_room.remove(&PEER);
+    ctx.net.bulk_room.remove(&PEER);
     it.resume_transfer(&mut ctx, PEER);
     assert_eq!(receivers(&mut ctx, "AppendEntries"), [PEER.0]);
 }
@@ -164,7 +164,7 @@ fn a_piece_of_a_paced_copy_carries_the_entries_that_its_bandwidth_pays_for() {
     let each = 4_096 + 100;
     for (piece, count) in [(3 * each - 1, 2), (3 * each, 3)] {
         let ((mut ctx, mut it), learner) = (raft_replica(), NodeId(9));
-        ctx.peers.links.insert(learner);
+        ctx.net.links.insert(learner);
         ctx.quotas.bandwidth.bytes_per_second = NonZero::new(200 * piece);
         it.core.state.commit = Index(16);
         it.log.tail.extend(Index(11), &entries(1, 6));

@@ -35,7 +35,7 @@ fn snapshots_have_distinct_numbers_per_boot_and_fail_separately() {
     it.begin(&mut ctx, &core, OTHER);
     let transfer = it.0[1].transfer;
     assert_eq!(transfer.number >> 32, 5);
-    ctx.peers.links.remove(&OTHER);
+    ctx.net.links.remove(&OTHER);
     assert_eq!(it.stalled(&ctx, &core), [OTHER]);
     assert_eq!(it.gone(&mut ctx, &core, transfer), Some(Event::SnapshotFailed { to: OTHER }));
     assert!(it.is_active() && it.is_opening(PEER) && !it.is_opening(OTHER));

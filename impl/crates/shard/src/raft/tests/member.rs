@@ -12,7 +12,7 @@ fn only_a_follower_disregards_what_connected_peers_said_last() {
     assert_eq!(it.others(), peers);
     it.absent_at(peers[0]);
     it.membership.mark_out_of_order(peers[1]);
-    ctx.peers.links.remove(&peers[2]);
+    ctx.net.links.remove(&peers[2]);
     let follower = |leader| Role::Follower { leader, heard: false };
     for (role, runs) in [
         (it.core.state.role.clone(), false),
@@ -21,13 +21,13 @@ fn only_a_follower_disregards_what_connected_peers_said_last() {
     ] {
         it.core.state.role = role;
         assert_eq!(
-            peers.map(|id| it.membership.runs_at(&ctx.peers, &it.core, id)),
+            peers.map(|id| it.membership.runs_at(&ctx.net, &it.core, id)),
             [runs, runs, false]
         );
     }
     for peer in &peers[..2] {
         it.membership.mark_present(*peer);
-        assert!(it.membership.runs_at(&ctx.peers, &it.core, *peer));
+        assert!(it.membership.runs_at(&ctx.net, &it.core, *peer));
     }
 }
 
