@@ -8,7 +8,7 @@ use super::{
 use crate::nemesis::draw_goal;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::api::types::MembersChange;
-use roadstead_rt::time::timeout;
+use roadstead_env::rt::time::timeout;
 use roadstead_spec::{GroupId, Index, NodeId};
 use std::time::Duration;
 

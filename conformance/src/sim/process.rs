@@ -87,7 +87,7 @@ pub(super) fn main(
         })?;
         observe(|cluster, id| cluster.running(id).handle = Some(launcher.handle().clone()));
         if has_program {
-            roadstead_rt::spawn_local(library::program(node, launcher.handle().clone()));
+            roadstead_env::rt::spawn_local(library::program(node, launcher.handle().clone()));
         }
         launcher.ended().await.map_err(|error| Exit::Failed(error.to_string()))
     };

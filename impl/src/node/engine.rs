@@ -2,9 +2,7 @@
 
 #[doc(inline)]
 pub use {
-    roadstead_base::{
-        engine::{Batch, Change, Durability, Engine, Read, Space, Visit},
-        memory::Databases,
-    },
+    roadstead_base::memory::Databases,
+    roadstead_env::engine::{Batch, Change, Durability, Engine, Read, Space, Visit},
     roadstead_store::open::{Engines, Kind},
 };

@@ -3,7 +3,7 @@
 
 #[doc(inline)]
 pub use {
-    roadstead_base::engine::EngineError,
+    roadstead_env::engine::EngineError,
     roadstead_net::port::BindError,
     roadstead_shard::{NotChanged, NotPassedOn},
     roadstead_spec::{

@@ -18,8 +18,14 @@ fn the_shard_reaches_no_runtime_network_or_service() {
     // The lock file has the development dependencies of our own packages too, but not of others.
     let mut graph = locked();
     graph.extend(declared());
+    // Only the feature `rt` brings it, and the loop below checks who asks for that.
+    assert!(graph.get_mut("roadstead-env").unwrap().remove("tokio"));
     let reached = reachable(&graph, "roadstead-shard");
     assert!(reached.contains("lsm-tree"), "dependencies of dependencies are followed");
+    for name in reached.iter().filter_map(|it| it.strip_prefix("roadstead-")).chain(["shard"]) {
+        let asks = || read(format!("impl/crates/{name}/Cargo.toml")).contains(r#"["rt"]"#);
+        assert!(name == "spec" || !asks(), "{name} asks for the feature `rt`");
+    }
     let ours = ["roadstead-kv", "roadstead-services", "roadstead-net"];
     for name in ["tokio", "hyper", "axum", "tonic"].into_iter().chain(ours) {
         assert!(graph.contains_key(name), "there is no package {name}");

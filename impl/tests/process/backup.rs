@@ -280,7 +280,7 @@ fn a_cluster_that_starts_empty_leaves_the_archive_of_its_predecessor_alone() {
         let listed = roadstead(&["backup", "list", folder.to_str().unwrap(), "--newest"]);
         String::from_utf8(listed.stdout).unwrap().trim().to_owned()
     };
-    let written = roadstead_base::env::clock::unix_time().as_secs();
+    let written = roadstead_env::clock::unix_time().as_secs();
     let is_saved = |cluster: &Cluster, after: u64| {
         let status: Value =
             serde_json::from_str(&cluster.command("backup status --json").1).ok()?;

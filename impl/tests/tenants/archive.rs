@@ -7,7 +7,7 @@ use crate::{
 use age::{secrecy::ExposeSecret, x25519::Identity};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead_base::env::clock::unix_time;
+use roadstead_env::clock::unix_time;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::{

@@ -1,6 +1,6 @@
 //! Every step of a small model, as it is seen from outside: what `model/proof/runs.py` checks.
 
-use super::{Action, Bounds, Build, Content, Disk, Group, Member, Pace, PbftModel, Said};
+use super::{Action, Bounds, Build, Content, Disk, Group, Member, PbftModel, Said};
 use crate::{Model, Moved, Seen};
 use roadstead_spec::pbft::{Paper, Rules, Stage};
 use serde_json::{Value, json};

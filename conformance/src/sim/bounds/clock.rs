@@ -14,7 +14,8 @@ use rand::RngExt;
 use roadstead::{
     Command, GroupOptions, NodeOptions, StateMachine, StateMachineError, StateRead, StateWrite,
 };
-use roadstead_base::{env::clock::unix_time, state_machine::Timed};
+use roadstead_base::state_machine::Timed;
+use roadstead_env::clock::unix_time;
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, NodeId};
 

@@ -4,7 +4,7 @@
 
 use super::LOG;
 use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
-use roadstead_base::env::fs::{self, Mode};
+use roadstead_env::fs::{self, Mode};
 use roadstead_store::{
     engine::{Batch, Durability, Engine, Read, Space},
     segments::{self, SegmentEngine},

@@ -2,7 +2,7 @@
 
 use super::{Contents, Disk, Operation, file::SimFile, lock, names::Edit};
 use crate::sim::world;
-use roadstead_base::env::fs::{File, FileSystem, Kind, Mode};
+use roadstead_env::fs::{File, FileSystem, Kind, Mode};
 use std::{
     io::{self, ErrorKind},
     path::{Path, PathBuf},

@@ -6,7 +6,7 @@ use super::{
     lock,
 };
 use crate::sim::bug::Bug;
-use roadstead_base::env::fs::OpenFile;
+use roadstead_env::fs::OpenFile;
 use std::{
     io::{self, Cursor, Read, Seek, SeekFrom, Write},
     path::Path,

@@ -22,7 +22,7 @@ use engine::SimEngine;
 use inode::{Inode, Tear};
 use names::{Edit, Names};
 use rand::{RngExt, rngs::StdRng};
-use roadstead_base::env::worker::sleep;
+use roadstead_env::worker::sleep;
 use roadstead_store::{
     engine::{Batch, Change, Durability, Engine, Read, Space},
     memory::MemoryEngine,

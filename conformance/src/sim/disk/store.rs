@@ -7,7 +7,7 @@ use crate::sim::{
     probe::observe,
 };
 use rand::RngExt;
-use roadstead_base::env::{
+use roadstead_env::{
     fs::{File, FileSystem, Kind, Mode},
     worker::sleep,
 };

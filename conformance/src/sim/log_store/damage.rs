@@ -3,7 +3,7 @@
 use super::{Coverage, Result, in_process, model::History, recover, segment_files};
 use crate::sim::disk::{Disk, SECTOR_BYTES};
 use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
-use roadstead_base::env::fs;
+use roadstead_env::fs;
 use roadstead_store::segments;
 
 /// Damages the disk of a store that was closed. The store must refuse it, or be unaffected.

@@ -9,7 +9,7 @@ use super::{
 use crate::sim::disk::{LOG, lock};
 use bytes::Bytes;
 use rand::{Rng, RngExt, rngs::StdRng, seq::IndexedRandom};
-use roadstead_base::env::{Worker, channel, fs, worker::sleep};
+use roadstead_env::{Worker, channel, fs, worker::sleep};
 use roadstead_store::{
     engine::{Batch, Durability, Engine, EngineError, Space},
     segments::SegmentEngine,

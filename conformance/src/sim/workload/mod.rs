@@ -162,7 +162,7 @@ fn now() -> Micros {
 
 /// Pauses for up to so long. Returns whether clients are still to make new requests.
 async fn think(ms_max: u64) -> bool {
-    roadstead_rt::time::sleep(Duration::from_millis(draw(1..=ms_max))).await;
+    roadstead_env::rt::time::sleep(Duration::from_millis(draw(1..=ms_max))).await;
     with_cluster(|it| it.busy)
 }
 

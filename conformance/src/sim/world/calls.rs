@@ -12,11 +12,12 @@ use crate::sim::{
     plan::{MILLI, Micros},
 };
 use rand::{Rng, RngExt};
-use roadstead_base::{
+use roadstead_env::{
+    self as env, Instant,
     engine::Engine,
-    env::{self, Instant, fs::FileSystem},
+    fs::FileSystem,
+    rt::tcp::{Socket, TcpListener},
 };
-use roadstead_rt::tcp::{Socket, TcpListener};
 use std::{io, net::SocketAddr, path::Path, pin::Pin, sync::Arc, task::Waker, time::Duration};
 
 /// The wall clock at the beginning, in milliseconds since 1970.
@@ -118,7 +119,7 @@ impl env::Simulator for Calls {
     }
 }
 
-impl roadstead_rt::Simulator for Calls {
+impl roadstead_env::rt::Simulator for Calls {
     fn block_on(&self, main: Task) {
         tasks::block_on(main);
     }

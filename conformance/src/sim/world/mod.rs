@@ -1,6 +1,6 @@
 //! The operating system of a simulation: machines, processes, workers, clocks and a network.
 //!
-//! It implements [`roadstead_rt::Simulator`], and knows nothing of Raft or of what is checked. Each
+//! It implements [`roadstead_env::rt::Simulator`], and knows nothing of Raft or of what is checked. Each
 //! worker is a coroutine, so a node's blocking threads run unchanged, one at a time, in an order
 //! that the seed decides. Time advances only from one [`step`] to the next.
 
@@ -21,7 +21,7 @@ use super::{
 };
 use network::Network;
 use rand::{SeedableRng, rngs::StdRng};
-use roadstead_base::env::Instant;
+use roadstead_env::Instant;
 use roadstead_spec::NodeId;
 use scheduler::Scheduler;
 use std::{cell::RefCell, collections::BTreeMap, time::Duration};
@@ -100,7 +100,7 @@ pub(super) fn run<T: Send>(seed: u64, main: impl FnOnce() -> T + Send) -> T {
             batch_sizes: BTreeMap::new(),
             rng: StdRng::seed_from_u64(seed ^ 0x776f_726c),
         }));
-        roadstead_rt::install(Some(&calls::Calls));
+        roadstead_env::rt::install(Some(&calls::Calls));
         let _end = KillAll;
         main()
     };
@@ -132,9 +132,9 @@ pub(super) fn with<T>(access: impl FnOnce(&mut World) -> T) -> T {
 
 /// Runs code that needs the real files.
 pub(super) fn outside(work: impl FnOnce()) {
-    roadstead_rt::install(None);
+    roadstead_env::rt::install(None);
     work();
-    roadstead_rt::install(Some(&calls::Calls));
+    roadstead_env::rt::install(Some(&calls::Calls));
 }
 
 /// Borrows a machine.

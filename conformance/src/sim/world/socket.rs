@@ -7,7 +7,7 @@ use super::{
 };
 use crate::sim::plan::Micros;
 use bytes::{Buf, Bytes};
-use roadstead_rt::tcp::{self, TcpListener, TcpStream};
+use roadstead_env::rt::tcp::{self, TcpListener, TcpStream};
 use roadstead_spec::NodeId;
 use std::{
     future::poll_fn,

@@ -52,7 +52,7 @@ pub(in crate::sim) fn spawn_task(worker: WorkerId, task: impl Future<Output = ()
     });
 }
 
-/// See [`roadstead_rt::Simulator::block_on`].
+/// See [`roadstead_env::rt::Simulator::block_on`].
 pub(super) fn block_on(main: Task) {
     let (worker, is_done) = (with(|world| world.scheduler.current()), Rc::new(Cell::new(false)));
     let done = Rc::clone(&is_done);

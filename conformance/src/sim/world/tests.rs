@@ -1,7 +1,10 @@
 use super::*;
 use crate::sim::{disk::Loss, plan::SECOND};
-use roadstead_base::env::{Worker, channel, fs, worker};
-use roadstead_rt::{tcp, time::sleep};
+use roadstead_env::{
+    Worker, channel, fs,
+    rt::{tcp, time::sleep},
+    worker,
+};
 use std::{
     collections::BTreeSet,
     future::poll_fn,

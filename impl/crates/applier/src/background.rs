@@ -16,10 +16,10 @@ use crate::{
     ids::{GroupKey, StateEpoch, TransferId},
     job::{Done, Outcome, Work},
 };
-use roadstead_base::{
+use roadstead_base::flow::FairQueue;
+use roadstead_env::{
+    Instant, batch_size,
     engine::{Batch, Engine},
-    env::{Instant, batch_size},
-    flow::FairQueue,
 };
 use roadstead_spec::EntryId;
 use roadstead_store::prefix::Local;

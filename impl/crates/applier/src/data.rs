@@ -3,10 +3,8 @@
 
 use crate::{arena::Arena, failure::Failure, ids::StateEpoch};
 use bytes::Bytes;
-use roadstead_base::{
-    engine::{Batch, EngineError, Read, Space},
-    state_machine::KEY_BYTES_MAX,
-};
+use roadstead_base::state_machine::KEY_BYTES_MAX;
+use roadstead_env::engine::{Batch, EngineError, Read, Space};
 use roadstead_spec::{EntryId, Index, Term};
 use roadstead_store::{
     prefix::{self, Local, Prefix},
@@ -160,7 +158,7 @@ mod tests {
         let applied = EntryId { term: Term(3), index: Index(700) };
         let mut batch = Batch::default();
         Encoder::default().put_applied(&mut batch, Local(5), StateEpoch(1), applied);
-        let [roadstead_base::engine::Change::Put(_, _, record)] = &batch.changes[..] else {
+        let [roadstead_env::engine::Change::Put(_, _, record)] = &batch.changes[..] else {
             panic!("one put, not {batch:?}")
         };
         assert_eq!(decode_applied(record), Ok(applied));

@@ -2,7 +2,7 @@
 //! takes the place of its own.
 
 use crate::background::{BackgroundJob, Returned, SLICE};
-use roadstead_base::env::{
+use roadstead_env::{
     Worker,
     channel::{self, Receiver, Sender},
 };

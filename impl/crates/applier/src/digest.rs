@@ -5,10 +5,8 @@
 //! releases may word differently.
 
 use crate::{data, failure::Failure, ids::StateEpoch};
-use roadstead_base::{
-    engine::{EngineError, Read, Space, cursor},
-    sha256::Sha256,
-};
+use roadstead_base::sha256::Sha256;
+use roadstead_env::engine::{EngineError, Read, Space, cursor};
 use roadstead_spec::Index;
 use roadstead_store::prefix::{self, Local};
 use std::ops::ControlFlow;
@@ -83,7 +81,7 @@ pub(super) fn slice(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roadstead_base::engine::{Batch, Durability, Engine};
+    use roadstead_env::engine::{Batch, Durability, Engine};
     use roadstead_store::memory::MemoryEngine;
 
     /// Goal: no key falls between two slices. Method: the first member cuts; the second has one key

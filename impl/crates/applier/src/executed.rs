@@ -13,11 +13,10 @@ use crate::{
     restore::Restore,
 };
 use bytes::Bytes;
-use roadstead_base::{
+use roadstead_base::{restore::Origin, sha256, signing};
+use roadstead_env::{
+    batch_size,
     engine::{Batch, Read, Space},
-    env::batch_size,
-    restore::Origin,
-    sha256, signing,
 };
 use roadstead_spec::{
     EntryId, Index, NodeId,

@@ -1,7 +1,7 @@
 //! Reports the first failure that leaves the applier's threads unable to go on.
 
 use parking_lot::Mutex;
-use roadstead_base::engine::EngineError;
+use roadstead_env::engine::EngineError;
 use std::sync::Arc;
 
 type Callback = Box<dyn FnOnce(EngineError) + Send>;

@@ -5,7 +5,7 @@
 
 use crate::{data::page_key, failure::Failure, transaction::Transaction};
 use bytes::Bytes;
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use serde::{Deserialize, Serialize};
 
 /// A page is stored in parts of this size, because it may exceed the largest value.

@@ -5,7 +5,7 @@
 
 use super::arena::Arena;
 use bytes::Bytes;
-use roadstead_base::engine::{Change, Space};
+use roadstead_env::engine::{Change, Space};
 use std::{collections::BTreeMap, ops::Bound};
 
 /// The capacity, in writes, that is kept for the next transaction.

@@ -2,10 +2,8 @@
 
 use crate::{failure::Failure, machine::Fenced, transaction::Transaction};
 use bytes::Bytes;
-use roadstead_base::{
-    env::batch_size,
-    state_machine::{StateRead, StateWrite},
-};
+use roadstead_base::state_machine::{StateRead, StateWrite};
+use roadstead_env::batch_size;
 use roadstead_spec::{EntryId, NodeId};
 use std::ops::ControlFlow;
 

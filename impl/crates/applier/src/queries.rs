@@ -8,7 +8,8 @@ use crate::{
     job::{Done, JobName, Outcome},
     query_time::QueryTime,
 };
-use roadstead_base::{engine::Engine, env::batch_size, flow::FairQueue};
+use roadstead_base::flow::FairQueue;
+use roadstead_env::{batch_size, engine::Engine};
 use roadstead_store::prefix::Local;
 use std::{mem::take, sync::Arc, time::Duration};
 

@@ -5,7 +5,7 @@ use crate::{
     ids::{GroupKey, StateEpoch},
     job::{Done, Outcome},
 };
-use roadstead_base::{engine::Read, env::batch_size};
+use roadstead_env::{batch_size, engine::Read};
 use roadstead_spec::wire::body::DigestRequest;
 
 /// A slice that is to be read, on any thread.

@@ -10,7 +10,7 @@ use crate::{
     transaction::Keys,
     transfer_error::{Gone, ReadError},
 };
-use roadstead_base::engine::{Cursor, Read, Space, cursor};
+use roadstead_env::engine::{Cursor, Read, Space, cursor};
 use roadstead_spec::{EntryId, NodeId};
 use roadstead_store::prefix::Local;
 use std::{

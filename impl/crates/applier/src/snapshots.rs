@@ -16,10 +16,8 @@ use crate::{
     sync::{Syncs, Waiter},
     transfer_error::{Gone, ReadError, Refusal},
 };
-use roadstead_base::{
-    engine::{Batch, Engine},
-    settings::CHUNK_BYTES_MAX,
-};
+use roadstead_base::settings::CHUNK_BYTES_MAX;
+use roadstead_env::engine::{Batch, Engine};
 use roadstead_spec::{EntryId, NodeId};
 use std::time::Duration;
 

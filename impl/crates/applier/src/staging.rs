@@ -10,7 +10,7 @@ use crate::{
     transaction::fits,
     transfer_error::Refusal,
 };
-use roadstead_base::engine::Batch;
+use roadstead_env::engine::Batch;
 use roadstead_spec::EntryId;
 use roadstead_store::prefix;
 

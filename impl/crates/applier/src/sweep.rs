@@ -7,9 +7,9 @@ use crate::{
     ids::{GroupKey, StateEpoch},
 };
 use bytes::{BufMut, Bytes, BytesMut};
-use roadstead_base::{
+use roadstead_env::{
+    batch_size,
     engine::{Batch, Change, Durability, Engine, EngineError, Space},
-    env::batch_size,
 };
 use roadstead_store::prefix::Local;
 use std::{collections::VecDeque, ops::ControlFlow, time::Duration};

@@ -2,7 +2,7 @@
 //! perhaps on another thread: applies go on meanwhile.
 
 use crate::ids::{GroupKey, StateEpoch, TransferId};
-use roadstead_base::engine::{Engine, EngineError};
+use roadstead_env::engine::{Engine, EngineError};
 use roadstead_spec::EntryId;
 use std::sync::Arc;
 

@@ -46,10 +46,8 @@ use crate::{
     job::{Done, Job, Outcome, Work},
 };
 use bytes::Bytes;
-use roadstead_base::{
-    engine::{EngineError, Read, Space},
-    state_machine::StateMachine,
-};
+use roadstead_base::state_machine::StateMachine;
+use roadstead_env::engine::{EngineError, Read, Space};
 use roadstead_spec::{EntryId, Incarnation, Index, NodeId, Term};
 use roadstead_store::{
     entry::{Entry, EntryKind},

@@ -12,15 +12,12 @@ use crate::{
     reading::Reading,
     sync::{SyncTicket, Synced},
 };
-use roadstead_base::{
+use roadstead_base::{flow::AtomicQuota, memory::APPLIER_ANSWERS_BYTES_MAX};
+use roadstead_env::{
+    Instant, Worker, batch_size,
+    channel::{self, Receiver, RecvTimeoutError, Sender, TryRecvError, TrySendError},
     engine::EngineError,
-    env::{
-        Instant, Worker, batch_size,
-        channel::{self, Receiver, RecvTimeoutError, Sender, TryRecvError, TrySendError},
-        worker::lower_priority,
-    },
-    flow::AtomicQuota,
-    memory::APPLIER_ANSWERS_BYTES_MAX,
+    worker::lower_priority,
 };
 use std::{io, time::Duration};
 

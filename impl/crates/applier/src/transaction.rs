@@ -6,12 +6,10 @@
 
 use crate::{data, overlay::Overlay};
 use bytes::Bytes;
-use roadstead_base::{
-    engine::{EngineError, Read, Space},
-    state_machine::{
-        KEY_BYTES_MAX, StateMachineError, StateRead, StateWrite, VALUE_BYTES_MAX, VisitState,
-    },
+use roadstead_base::state_machine::{
+    KEY_BYTES_MAX, StateMachineError, StateRead, StateWrite, VALUE_BYTES_MAX, VisitState,
 };
+use roadstead_env::engine::{EngineError, Read, Space};
 use roadstead_store::prefix::Prefix;
 use std::{
     iter::Peekable,
@@ -242,7 +240,7 @@ impl StateWrite for Transaction<'_> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use roadstead_base::engine::{Batch, Durability, Engine};
+    use roadstead_env::engine::{Batch, Durability, Engine};
     use roadstead_store::{memory::MemoryEngine, prefix, prefix::Local};
     use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 //! its owner may read a file.
 
 use crate::{Location, spool::Spool};
-use roadstead_base::env::fs::{self, File, Kind, Mode};
+use roadstead_env::fs::{self, File, Kind, Mode};
 use std::{
     ffi::OsString,
     io::{self, Seek, SeekFrom, Write},

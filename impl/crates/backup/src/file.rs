@@ -11,10 +11,10 @@
 use super::{Error, Export, Manifest, damaged, trailer::is_at_end};
 use bytes::{Buf, Bytes};
 use roadstead_base::{
-    env::batch_size,
     restore::{Hash, Origin},
     state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
 };
+use roadstead_env::batch_size;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::{

@@ -4,13 +4,13 @@
 use super::{Error, Plan};
 use bytes::Bytes;
 use futures_util::future::join_all;
-use roadstead_base::{
-    env::Worker,
-    restore::{Begin, Hash, Message, Progress},
-};
-use roadstead_rt::{
-    time::{Instant, sleep},
-    worker::blocking_send,
+use roadstead_base::restore::{Begin, Hash, Message, Progress};
+use roadstead_env::{
+    Worker,
+    rt::{
+        time::{Instant, sleep},
+        worker::blocking_send,
+    },
 };
 use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;

@@ -4,10 +4,8 @@ use crate::{
     s3::{Object, Session},
     spool::Spool,
 };
-use roadstead_base::{
-    env::fs::{self, File, Kind, Mode},
-    settings::S3Options,
-};
+use roadstead_base::settings::S3Options;
+use roadstead_env::fs::{self, File, Kind, Mode};
 use std::{
     fmt, io,
     path::{Path, PathBuf},

@@ -4,10 +4,10 @@
 use super::{Error, Part, Source, damaged, source::Event};
 use bytes::Bytes;
 use roadstead_base::{
-    env::batch_size,
     restore::{Begin, Body, Hash, Message, link},
     state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
 };
+use roadstead_env::batch_size;
 use roadstead_kv::{
     restore::{Opening, is_item, is_lender},
     tenant::{charge_of_record, charge_of_users},

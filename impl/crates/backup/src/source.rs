@@ -15,7 +15,7 @@ use super::{
 };
 use bytes::Bytes;
 use roadstead_api::catalog::Catalog;
-use roadstead_base::env::fs;
+use roadstead_env::fs;
 use roadstead_kv::restore::Opening;
 use roadstead_spec::{
     cluster::Tenant,

@@ -1,6 +1,6 @@
 //! A temporary file without a name, so that a killed process leaves no copy of the data behind.
 
-use roadstead_base::env::{
+use roadstead_env::{
     fs::{self, Kind, Mode, OpenFile},
     random,
 };

@@ -5,8 +5,8 @@
 //! further groups at `debug`, and a short-lived thread then writes one summary of them. This works
 //! on any thread and with any subscriber. Errors and audit lines use `tracing` directly.
 
-use crate::env::{self, Instant, Worker, worker};
 use parking_lot::{Mutex, MutexGuard};
+use roadstead_env::{self as env, Instant, Worker, worker};
 use roadstead_spec::GroupId;
 use std::{
     collections::{BTreeMap, BTreeSet},

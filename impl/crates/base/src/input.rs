@@ -1,7 +1,7 @@
 //! Reads input as people save and type it. Each kind has its one reader here, so that a
 //! configuration, an option and a variable take the same forms.
 
-use crate::env::fs::{self, Mode};
+use roadstead_env::fs::{self, Mode};
 use std::{
     env,
     io::{self, Read},

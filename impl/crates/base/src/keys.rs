@@ -4,11 +4,11 @@
 //! Signatures are Ed25519. A release verifies every signature in one way, strictly: members that
 //! disagreed about one would disagree about what follows.
 
-use crate::env::{
+use ed25519_dalek::{Signer, SigningKey, VerifyingKey};
+use roadstead_env::{
     fs::{self, Mode},
     random,
 };
-use ed25519_dalek::{Signer, SigningKey, VerifyingKey};
 use roadstead_spec::{NodeId, wire::body::Signature};
 use sha2::{Digest, Sha256};
 use std::{

@@ -1,5 +1,5 @@
 //! Types that the crates of a node share: what a state machine implements, what a request is
-//! answered with, settings, keys, flow control. Also [`mod@env`], the way to the operating system.
+//! answered with, settings, keys, flow control.
 
 #![cfg_attr(
     test,
@@ -13,11 +13,10 @@
 pub mod answer;
 pub mod call;
 pub mod close;
-pub mod engine;
-pub mod env;
 pub mod epochs;
 pub mod flow;
 pub mod frame;
+pub mod genesis;
 pub mod group_log;
 pub mod histogram;
 pub mod input;

@@ -1,12 +1,9 @@
 //! Client sessions ([`roadstead_spec::sessions`]) for one group: free slots, and the floor index.
 
-use crate::{
-    env::{Instant, random},
-    keys::SecretKey,
-    merkle, signing,
-};
+use crate::{keys::SecretKey, merkle, signing};
 use parking_lot::{Mutex, MutexGuard};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead_env::{Instant, random};
 use roadstead_spec::{
     Index,
     sessions::{Client, SLOTS, Stamp},

@@ -30,7 +30,7 @@ use std::{
     time::Duration,
 };
 
-use crate::engine::EngineError;
+use roadstead_env::engine::EngineError;
 
 /// A committed command.
 #[derive(Clone, Debug)]

@@ -2,7 +2,7 @@
 //! `conformance/loom` can compile the same files over loom's primitives and explore how the threads
 //! may interleave.
 
-pub use crate::env::Condvar;
+pub use roadstead_env::Condvar;
 pub use std::sync::{
     Arc, Mutex, MutexGuard, PoisonError,
     atomic::{AtomicUsize, Ordering::Relaxed},

@@ -4,7 +4,7 @@ use super::{
     link::{Link, Purpose, Reply},
     nodes::Nodes,
 };
-use roadstead_rt::time::{Instant, timeout};
+use roadstead_env::rt::time::{Instant, timeout};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::body::{ClientRequest, ClientResponse, Consistency, Operation},

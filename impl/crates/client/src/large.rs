@@ -9,8 +9,10 @@
 //! second.
 
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead_base::env::random;
-use roadstead_rt::time::{Instant, sleep, timeout_at};
+use roadstead_env::{
+    random,
+    rt::time::{Instant, sleep, timeout_at},
+};
 use std::{
     sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     time::Duration,

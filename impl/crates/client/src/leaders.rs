@@ -5,7 +5,7 @@
 
 use super::{Shared, target::Target};
 use parking_lot::Mutex;
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 use roadstead_spec::NodeId;
 use std::{sync::Arc, time::Duration};
 
@@ -39,7 +39,7 @@ impl Shared {
         if self.detours.count(self.nodes.options.connect_timeout.saturating_add(RETRY)) {
             for endpoint in self.nodes.configured_for(leader) {
                 let shared = Arc::clone(self);
-                roadstead_rt::spawn(async move { drop(shared.nodes.link(&endpoint).await) });
+                roadstead_env::rt::spawn(async move { drop(shared.nodes.link(&endpoint).await) });
             }
         }
     }

@@ -58,7 +58,7 @@ pub use verifying::{BadMembers, Members, VerifyingClient};
 use nodes::{GROUP_REQUESTS_MAX, Nodes, OfGroup};
 use request::{Attempts, End};
 use roadstead_base::sessions;
-use roadstead_rt::time::{Instant, timeout_at};
+use roadstead_env::rt::time::{Instant, timeout_at};
 use roadstead_spec::{
     GroupId,
     wire::{Lane, body::Operation},

@@ -9,8 +9,8 @@ use super::outcome::NoLink;
 use bytes::{Buf, Bytes, BytesMut};
 use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::close::CloseReason;
+use roadstead_env::rt::time::{Instant, timeout};
 use roadstead_net::port::{ReadHalf, Stream, TLS_ALERT, WriteHalf};
-use roadstead_rt::time::{Instant, timeout};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::{
@@ -154,7 +154,7 @@ impl Link {
             wake: Notify::new(),
             closing: Notify::new(),
         });
-        roadstead_rt::spawn(Arc::clone(&link).run(stream, limits));
+        roadstead_env::rt::spawn(Arc::clone(&link).run(stream, limits));
         Ok(link)
     }
 
@@ -283,7 +283,7 @@ impl Link {
         loop {
             self.wake.notified().await;
             // Whoever is ready to run may add to the same write.
-            roadstead_rt::task::yield_now().await;
+            roadstead_env::rt::task::yield_now().await;
             loop {
                 std::mem::swap(&mut batch, &mut self.lock().out);
                 if batch.is_empty() {

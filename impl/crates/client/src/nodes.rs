@@ -6,12 +6,14 @@ use super::{
 };
 use parking_lot::{Mutex, RwLock};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead_base::env::random;
-use roadstead_net::port::{Address, Stream, tune};
-use roadstead_rt::{
-    tcp::TcpStream,
-    time::{Instant, timeout},
+use roadstead_env::{
+    random,
+    rt::{
+        tcp::TcpStream,
+        time::{Instant, timeout},
+    },
 };
+use roadstead_net::port::{Address, Stream, tune};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::{FEATURE_PIECES, negotiation::Caller},

@@ -6,7 +6,7 @@ use super::{
     request::{Attempts, End},
     sessions::Slot,
 };
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 use roadstead_spec::{
     GroupId,
     wire::body::{Operation, Receipt},

@@ -11,11 +11,11 @@ use super::{
     target::Target,
 };
 use bytes::Bytes;
-use roadstead_net::port::Backoff;
-use roadstead_rt::{
+use roadstead_env::rt::{
     Wait,
     time::{Instant, sleep_until, timeout_at},
 };
+use roadstead_net::port::Backoff;
 use roadstead_spec::{
     GroupId, Index, Term,
     wire::{

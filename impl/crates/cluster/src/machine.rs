@@ -3,10 +3,10 @@
 
 use bytes::Bytes;
 use roadstead_api::catalog::{Head, Lineage};
-use roadstead_base::{
-    env::batch_size,
-    state_machine::{Command, Predicate, StateMachine, StateMachineError, StateRead, StateWrite},
+use roadstead_base::state_machine::{
+    Command, Predicate, StateMachine, StateMachineError, StateRead, StateWrite,
 };
+use roadstead_env::batch_size;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::ops::ControlFlow;
 

@@ -4,9 +4,9 @@
 
 use super::connection::Connection;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use roadstead_env::rt::time::Instant;
 use roadstead_kv::{Asker, Tokens, jwt::Jwt};
 use roadstead_node::router::{Scope, Target};
-use roadstead_rt::time::Instant;
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
 use tonic::Status;

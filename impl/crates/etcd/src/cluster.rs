@@ -17,10 +17,10 @@ use super::{
 use roadstead_api::types::{GroupStatus, MembersChange};
 use roadstead_base::settings::HostPort;
 use roadstead_config::Protocol;
+use roadstead_env::rt::time::{sleep, timeout};
 use roadstead_kv::NodeRequest;
 use roadstead_node::{GroupError, NodeOptions};
 use roadstead_proto::etcdserverpb::{self as pb, cluster_server};
-use roadstead_rt::time::{sleep, timeout};
 use roadstead_shard::NotChanged;
 use roadstead_spec::{GroupId, Index, NodeId, raft::Unchanged};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

@@ -4,8 +4,8 @@
 use super::{asked::Asked, groups::Groups};
 use roadstead_base::input;
 use roadstead_config::EtcdConfig;
+use roadstead_env::rt::time::{Instant, sleep};
 use roadstead_kv::{CompactRequest, NodeRequest, Published, Request};
-use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::GroupId;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tonic::Status;
@@ -20,7 +20,7 @@ pub(super) fn start(groups: &Arc<Groups>, config: &EtcdConfig) {
     let EtcdConfig { member, history_revisions, .. } = config.clone();
     let (Some(member), Ok(group)) = (member, groups.default_group()) else { return };
     let shared = Arc::downgrade(groups);
-    roadstead_rt::spawn(async move {
+    roadstead_env::rt::spawn(async move {
         let (mut is_published, mut compacted) = (false, Instant::now());
         while let Some(groups) = shared.upgrade() {
             // What fails is repeated.

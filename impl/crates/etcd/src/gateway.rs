@@ -360,7 +360,7 @@ impl ResponseMessages {
 /// Each answer as a line, for as long as the client reads. So long `request` stays charged.
 fn stream(mut answers: ResponseMessages, request: Option<Bytes>) -> Response {
     let (out, lines) = mpsc::channel::<Result<Bytes, Infallible>>(1);
-    roadstead_rt::spawn(async move {
+    roadstead_env::rt::spawn(async move {
         let _request = request;
         loop {
             let answer = tokio::select! {

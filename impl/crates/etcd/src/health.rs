@@ -57,7 +57,7 @@ impl Health {
     /// linearizable read. A terse reason names no group.
     pub(super) async fn ill(&self, probe: Probe<'_>, is_terse: bool) -> Option<String> {
         let problem = self.find_problem(probe, is_terse);
-        let checked = roadstead_rt::time::timeout(PROBE_TIMEOUT, problem).await;
+        let checked = roadstead_env::rt::time::timeout(PROBE_TIMEOUT, problem).await;
         checked.unwrap_or_else(|_| Some("etcdserver: request timed out".to_owned()))
     }
 

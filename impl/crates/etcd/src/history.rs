@@ -10,11 +10,11 @@ mod file;
 use self::file::{NotesFile, Saved, SavedGroup};
 use super::{asked::Asked, groups::Groups, settings::Settings};
 use bytes::Bytes;
+use roadstead_env::rt::time::{Instant, sleep};
 use roadstead_kv::{
     ChangesRequest, ChangesResponse, CompactRequest, KvError, NodeRequest, Request,
 };
 use roadstead_node::Data;
-use roadstead_rt::time::{Instant, sleep};
 use roadstead_shard::Summary;
 use roadstead_spec::{GroupId, tenant::TenantState};
 use std::{
@@ -136,7 +136,7 @@ pub(super) fn keep(groups: &Arc<Groups>, settings: Settings, data: &Data) {
     let (mut file, saved) = NotesFile::open(data);
     let load = |(id, saved)| Some((GroupId::new(id)?, Noted::load(saved, Instant::now())));
     let mut noted: BTreeMap<_, _> = saved.into_iter().filter_map(load).collect();
-    roadstead_rt::spawn(async move {
+    roadstead_env::rt::spawn(async move {
         let mut next = Instant::now();
         loop {
             sleep(next.saturating_duration_since(Instant::now())).await;

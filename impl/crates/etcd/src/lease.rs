@@ -7,11 +7,13 @@ use super::{
     monitor::{Monitor, outlast_election},
     permission::may,
 };
-use roadstead_base::env::random;
+use roadstead_env::{
+    random,
+    rt::{retry::Retry, time::sleep},
+};
 use roadstead_kv as kv;
 use roadstead_kv::{LeaseRequest, LeaseResponse, Request};
 use roadstead_proto::etcdserverpb::{self as pb, lease_server};
-use roadstead_rt::{retry::Retry, time::sleep};
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
@@ -71,7 +73,7 @@ impl lease_server::Lease for Leases {
         let monitor = Monitor::of_forwarded(&self.groups, &asked, group);
         let (out, responses) = mpsc::channel(32);
         let (leases, mut requests) = (self.clone(), request.into_inner());
-        roadstead_rt::spawn(async move {
+        roadstead_env::rt::spawn(async move {
             let renewals = async {
                 while let Some(ids) = arrived(&mut requests).await {
                     for response in

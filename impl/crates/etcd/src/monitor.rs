@@ -7,7 +7,7 @@ use super::{
     groups::Groups,
     replicas::Replicas,
 };
-use roadstead_rt::{retry::Retry, time::Instant};
+use roadstead_env::rt::{retry::Retry, time::Instant};
 use roadstead_shard::{Condition, Trouble};
 use roadstead_spec::GroupId;
 use std::time::Duration;
@@ -118,7 +118,7 @@ impl Monitor {
             }
         });
         loop {
-            match roadstead_rt::time::timeout(INTERVAL, &mut work).await {
+            match roadstead_env::rt::time::timeout(INTERVAL, &mut work).await {
                 Ok(done) => return done,
                 Err(_) => self.look(groups.replicas(), [group])?,
             }

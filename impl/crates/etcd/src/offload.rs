@@ -2,7 +2,7 @@
 //! with the connections of other tenants.
 
 use crate::error;
-use roadstead_rt::worker;
+use roadstead_env::rt::worker;
 use std::{fmt::Display, sync::Arc};
 use tokio::sync::Semaphore;
 use tonic::Status;

@@ -3,11 +3,9 @@
 use super::{error, offload};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bcrypt::{HashParts, Version};
-use roadstead_base::{
-    env::random,
-    flow::{Account, AtomicQuota, Exceeded, Permit},
-};
+use roadstead_base::flow::{Account, AtomicQuota, Exceeded, Permit};
 use roadstead_cluster::usage::LoginQueue;
+use roadstead_env::random;
 use roadstead_kv::AuthError;
 use std::sync::Arc;
 use tokio::sync::Semaphore;

@@ -92,7 +92,7 @@ impl Queue {
         let mut queue = self.clone();
         // A write that is abandoned at the deadline could leave a key that nobody deletes.
         (queue.asked.timeout, queue.asked.deadline) = (self.queues.groups.policy.timeout, None);
-        let joined = roadstead_rt::spawn(async move { queue.put_key(lease, value).await });
+        let joined = roadstead_env::rt::spawn(async move { queue.put_key(lease, value).await });
         joined.await.map_err(|_| error::stopped())?
     }
 
@@ -224,7 +224,7 @@ impl Drop for Waiter {
         queue.asked.deadline = None;
         (queue.asked.timeout, queue.asked.require_leader) =
             (queue.queues.groups.policy.timeout, false);
-        roadstead_rt::spawn(async move { queue.txn(txn).await.map(drop) });
+        roadstead_env::rt::spawn(async move { queue.txn(txn).await.map(drop) });
     }
 }
 

@@ -1,8 +1,8 @@
 //! Raises the default group's `NOSPACE` alarm once it exceeds its storage quota.
 
 use super::{alarms::Alarms, asked::Asked, groups::Groups, settings::Settings};
+use roadstead_env::rt::time::sleep;
 use roadstead_kv::{Alarm, AlarmRequest, NodeRequest, Request};
-use roadstead_rt::time::sleep;
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
 use tonic::Status;
@@ -14,7 +14,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 pub(super) fn start(groups: &Arc<Groups>, settings: Settings) {
     let Ok(group) = groups.default_group() else { return };
     let shared = Arc::downgrade(groups);
-    roadstead_rt::spawn(async move {
+    roadstead_env::rt::spawn(async move {
         // So that an idle group is not queried.
         let mut checked = None;
         while let Some(groups) = shared.upgrade() {

@@ -28,6 +28,7 @@ use axum::http::{Request, Response, header};
 use bytes::Bytes;
 use futures_util::future::{self, BoxFuture, Either};
 use http_body_util::BodyExt;
+use roadstead_env::rt::time::Instant;
 use roadstead_http::audit::Auditor;
 use roadstead_net::tls::ClientName;
 use roadstead_proto::{
@@ -39,7 +40,6 @@ use roadstead_proto::{
     v3electionpb::election_server::ElectionServer,
     v3lockpb::lock_server::LockServer,
 };
-use roadstead_rt::time::Instant;
 use std::{convert::Infallible, sync::Arc};
 use tonic::{
     Status,
@@ -146,7 +146,7 @@ impl Services {
             None => Either::Right(self.admitted(share, names, request)),
         });
         let result = match limit {
-            Some(limit) => roadstead_rt::time::timeout(limit, &mut call)
+            Some(limit) => roadstead_env::rt::time::timeout(limit, &mut call)
                 .await
                 .unwrap_or_else(|_| Err(error::unknown())),
             None => call.await,

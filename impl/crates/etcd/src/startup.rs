@@ -5,7 +5,7 @@
 //! just after a restart would end for good.
 
 use super::{asked::Asked, groups::Groups};
-use roadstead_rt::time::{Instant, sleep};
+use roadstead_env::rt::time::{Instant, sleep};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

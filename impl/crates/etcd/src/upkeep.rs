@@ -1,7 +1,7 @@
 //! Replaces the keys for tokens that have come from a backup, even if nobody logs in.
 
 use super::{asked::Asked, groups::Groups, users::replace_key};
-use roadstead_rt::time::sleep;
+use roadstead_env::rt::time::sleep;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// The service that has keys and users.
@@ -13,7 +13,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// something, so that idle groups cost nothing.
 pub(super) fn start(groups: &Arc<Groups>) {
     let (shared, mut settled) = (Arc::downgrade(groups), BTreeMap::new());
-    roadstead_rt::spawn(async move {
+    roadstead_env::rt::spawn(async move {
         loop {
             sleep(INTERVAL).await;
             let Some(groups) = shared.upgrade() else { return };

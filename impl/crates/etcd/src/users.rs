@@ -9,7 +9,7 @@ use super::{
     groups::{Answered, Groups, QUORUM_WAIT},
     passwords::{Passwords, Requester},
 };
-use roadstead_base::env::random;
+use roadstead_env::random;
 use roadstead_kv as kv;
 use roadstead_kv::{
     AuthError, AuthRequest, AuthResponse, NodeRequest, Provenance, Request, UsersVersion,

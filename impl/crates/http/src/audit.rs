@@ -2,8 +2,8 @@
 //! and operators' backups that succeed in the catalog too.
 
 use parking_lot::Mutex;
+use roadstead_env::rt::time::Instant;
 use roadstead_node::Handle;
-use roadstead_rt::time::Instant;
 use roadstead_spec::GroupId;
 use std::{cmp::Ordering, net::SocketAddr, sync::Arc, time::Duration};
 

@@ -128,7 +128,7 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
 /// Nobody waits forever.
 async fn in_time(request: Request, next: Next) -> Response {
     let reads = request.method().is_safe();
-    match roadstead_rt::time::timeout(ANSWER_TIMEOUT, next.run(request)).await {
+    match roadstead_env::rt::time::timeout(ANSWER_TIMEOUT, next.run(request)).await {
         Ok(response) => response,
         Err(_) if reads => ApiError::new(
             ErrorCode::Unavailable,
@@ -225,7 +225,7 @@ async fn remove_group(
     let id = group_id(&id)?;
     handle.internal().cluster().check_removed_group(id).await?;
     let incarnation = handle.remove_group(id).await?;
-    roadstead_rt::spawn(catalog::record_deletion(handle, caller, id, incarnation));
+    roadstead_env::rt::spawn(catalog::record_deletion(handle, caller, id, incarnation));
     Ok(Json(changed(id, incarnation)))
 }
 

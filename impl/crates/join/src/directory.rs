@@ -1,8 +1,8 @@
 //! The admission in the data directory.
 
-use roadstead_base::env::fs;
 use roadstead_command::failure::Failure;
 use roadstead_config::{NodeConfig, join::Admission};
+use roadstead_env::fs;
 use roadstead_store::{Expected, Store, format::FolderLock};
 use std::{io, path::Path};
 

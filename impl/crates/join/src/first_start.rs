@@ -3,7 +3,6 @@
 use super::{Joiner, ask, ask_any, directory, restored::random_store};
 use futures_util::future::join_all;
 use roadstead_api::types::ErrorCode;
-use roadstead_base::env::random;
 use roadstead_command::{
     admin::{Admin, AdminError},
     failure::Failure,
@@ -13,6 +12,7 @@ use roadstead_config::{
     ClusterId, HostPort, NodeConfig,
     join::{Admission, JoinRequest, Step},
 };
+use roadstead_env::random;
 use roadstead_net::{joining, tls::NodeTls};
 use roadstead_spec::NodeId;
 use std::{

@@ -3,9 +3,9 @@
 use super::RESTART_TIMEOUT;
 use futures_util::future::join_all;
 use roadstead_api::types::{ErrorCode, NodeStatus};
-use roadstead_base::env::random;
 use roadstead_command::{admin::Admin, block_on, failure::Failure};
 use roadstead_config::{ClusterId, HeaderPolicy, NodeConfig, Sources};
+use roadstead_env::random;
 use roadstead_net::tls::ClientTls;
 use roadstead_store::{format::read_identity, offline::check_finished};
 use std::collections::BTreeSet;

@@ -12,7 +12,8 @@ use crate::{
     view::View,
 };
 use bytes::Bytes;
-use roadstead_base::{env::batch_size, state_machine::StateMachineError};
+use roadstead_base::state_machine::StateMachineError;
+use roadstead_env::batch_size;
 use std::ops::{Bound::Unbounded, ControlFlow};
 
 /// Items that one answer looks at, and the rest of the last one's revision.

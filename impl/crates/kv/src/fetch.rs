@@ -2,7 +2,8 @@
 
 use crate::{item::Revision, view::View};
 use bytes::Bytes;
-use roadstead_base::{env::batch_size, state_machine::StateMachineError};
+use roadstead_base::state_machine::StateMachineError;
+use roadstead_env::batch_size;
 use std::ops::ControlFlow;
 
 /// A scan seeks in every level of the store, so fewer items are read one by one.

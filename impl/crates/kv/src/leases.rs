@@ -17,10 +17,8 @@ use crate::{
     users::Asker,
 };
 use bytes::Bytes;
-use roadstead_base::{
-    env::batch_size,
-    state_machine::{StateMachineError, StateRead, StateWrite, Timed},
-};
+use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite, Timed};
+use roadstead_env::batch_size;
 use roadstead_spec::lease::{self, Timer};
 use serde::{Deserialize, Serialize};
 use std::{

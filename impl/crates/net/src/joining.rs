@@ -1,7 +1,7 @@
 //! The port of a node that is waiting to join. It serves nothing yet, but shows that its advertised
 //! address leads to it, and that no other process holds that address.
 
-use roadstead_rt::{
+use roadstead_env::rt::{
     tcp::{self, TcpStream},
     time::{sleep, timeout},
     worker,
@@ -22,7 +22,7 @@ pub fn hold(address: SocketAddr, nonce: u64) -> io::Result<impl Future<Output = 
         loop {
             match poll_fn(|cx| listener.poll_accept(cx)).await {
                 Ok((stream, _)) => {
-                    drop(roadstead_rt::spawn(timeout(TIMEOUT, greet(stream, nonce))))
+                    drop(roadstead_env::rt::spawn(timeout(TIMEOUT, greet(stream, nonce))))
                 }
                 Err(_) => sleep(TIMEOUT / 20).await,
             }

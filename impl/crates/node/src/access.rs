@@ -5,12 +5,12 @@ mod authentication;
 use crate::{Handle, Internal, NodeOptions};
 use parking_lot::Mutex;
 use roadstead_api::catalog::{Catalog, Head};
+use roadstead_env::rt::time::Instant;
 use roadstead_kv::{AuthError, Tokens};
 use roadstead_net::{
     port::{ClientGuard, Port},
     tls::{Proof, Protection},
 };
-use roadstead_rt::time::Instant;
 use roadstead_spec::{
     GroupId, NodeId,
     access::{self, Action, Caller, Certificate, Cluster, Denial, Group, Membership, Mode, Role},
@@ -118,10 +118,10 @@ impl ClientGuard for Guard {
 /// Has the port check native clients, and starts to follow the default group's authentication.
 pub(crate) fn start(handle: &Handle, port: &Port) {
     port.guard_clients(Box::new(Guard(handle.clone())));
-    roadstead_rt::spawn(authentication::follow(handle.clone()));
+    roadstead_env::rt::spawn(authentication::follow(handle.clone()));
     let (mut copies, tokens) = (handle.internal().watch_catalog(), handle.internal().tokens());
     let was_older = handle.catalog().version() < Release::CURRENT;
-    roadstead_rt::spawn(async move {
+    roadstead_env::rt::spawn(async move {
         let is_current = |it: &Catalog| it.intent.version() == Release::CURRENT;
         if copies.wait_for(|it| it.as_ref().is_some_and(is_current)).await.is_ok() {
             tokens.enable(was_older);

@@ -4,7 +4,7 @@
 //! by another release or an offline command, makes it void.
 
 use crate::Data;
-use roadstead_base::{engine::Engine, env::fs};
+use roadstead_env::{engine::Engine, fs};
 use roadstead_store::{Local, Store};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, io};

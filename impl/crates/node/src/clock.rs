@@ -1,7 +1,6 @@
 //! Reads the clocks in the units of the shard.
 
-use roadstead_base::env::clock;
-use roadstead_rt::time::Instant;
+use roadstead_env::{clock, rt::time::Instant};
 use roadstead_shard::Millis;
 use roadstead_spec::clock::Reading;
 use std::time::Duration;

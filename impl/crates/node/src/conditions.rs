@@ -3,7 +3,7 @@
 
 use parking_lot::{Mutex, MutexGuard};
 use roadstead_api::types::Alarm;
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 use roadstead_shard::{Condition, Trouble};
 use roadstead_spec::{GroupId, NodeId};
 use std::{

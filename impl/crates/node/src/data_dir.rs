@@ -6,7 +6,7 @@ use crate::{
     set_aside::{Alarms, Copies},
 };
 use roadstead_api::types::Alarm;
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 use roadstead_spec::NodeId;
 use roadstead_store::{
     Expected, Local, Reclaimer, Store,

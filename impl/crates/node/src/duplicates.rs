@@ -5,8 +5,7 @@
 
 use crate::options::Data;
 use parking_lot::{Mutex, MutexGuard};
-use roadstead_base::env::fs;
-use roadstead_rt::worker;
+use roadstead_env::{fs, rt::worker};
 use roadstead_spec::GroupId;
 use roadstead_store::{GroupRecord, record};
 use std::{collections::BTreeSet, io, path::PathBuf, sync::Arc};

@@ -32,10 +32,13 @@ use crate::{
     workers::{Notice, Workers},
 };
 use roadstead_applier::Job;
-use roadstead_base::{env::batch_size, flow::AtomicQuota, group_log};
+use roadstead_base::{flow::AtomicQuota, group_log};
 use roadstead_cluster::catalog::LocalCatalog;
+use roadstead_env::{
+    batch_size,
+    rt::time::{Instant, sleep_until, timeout_at},
+};
 use roadstead_net::port::{Port, PortEvent};
-use roadstead_rt::time::{Instant, sleep_until, timeout_at};
 use roadstead_shard::{
     Input, Millis, Shard,
     trace::{Dumps, TraceFile},

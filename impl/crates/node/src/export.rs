@@ -8,10 +8,10 @@ use roadstead_backup::{
     archive::Span,
     file::{Header, Provenance},
 };
-use roadstead_base::{
+use roadstead_base::restore::Origin;
+use roadstead_env::{
+    clock::unix_time,
     engine::{Read, Space, cursor},
-    env::clock::unix_time,
-    restore::Origin,
 };
 use roadstead_kv::journal;
 use roadstead_store::{GroupRecord, prefix};

@@ -10,9 +10,8 @@ use crate::{
     workers::Workers,
 };
 use census::Census;
-use roadstead_base::env::random;
+use roadstead_env::{random, rt::time::Instant};
 use roadstead_net::port::Port;
-use roadstead_rt::time::Instant;
 use roadstead_shard::Shard;
 use roadstead_spec::{
     GroupId, NodeId,

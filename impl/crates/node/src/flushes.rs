@@ -2,12 +2,10 @@
 
 use parking_lot::Mutex;
 use roadstead_api::types::Alarm;
-use roadstead_base::{
+use roadstead_env::{
+    Worker,
     engine::Engine,
-    env::{
-        Worker,
-        worker::{Joined, Repeating},
-    },
+    worker::{Joined, Repeating},
 };
 use roadstead_spec::NodeId;
 use std::{io, sync::Arc, time::Duration};
@@ -71,7 +69,7 @@ mod tests {
     use super::*;
     use crate::tests::{assert_says, run, scripted, stepped, until};
     use bytes::Bytes;
-    use roadstead_base::engine::{Batch, Durability, EngineError, Read, Space, Visit};
+    use roadstead_env::engine::{Batch, Durability, EngineError, Read, Space, Visit};
     use std::ops::Range;
 
     /// An empty database whose flush has waited for so many seconds.

@@ -13,8 +13,8 @@ use crate::{
 };
 use futures_util::future::join_all;
 use roadstead_config::HeaderPolicy;
+use roadstead_env::rt::time::{Instant, sleep};
 use roadstead_net::port::Port;
-use roadstead_rt::time::{Instant, sleep};
 use roadstead_shard::Shard;
 use roadstead_spec::{
     GroupId, Index, NodeId, Term,

@@ -19,7 +19,7 @@ use crate::{
 use roadstead_api::types::{Alarm, GroupStatus, LogPage, NodeStatus, StateDigest};
 use roadstead_base::{memory::ClientQuotas, response::Response, state_machine::StateMachine};
 use roadstead_cluster::catalog::LocalCatalog;
-use roadstead_rt::retry::Retry;
+use roadstead_env::rt::retry::Retry;
 use roadstead_shard::{NotPassedOn, Operation};
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId};
 use std::{io, sync::Arc, time::Duration};

@@ -18,8 +18,8 @@ use crate::{
 use roadstead_applier::GroupKey;
 use roadstead_base::{response::Rejection, state_machine::StateMachine};
 use roadstead_config::{HeaderPolicy, Protocol};
+use roadstead_env::rt::time::Instant;
 use roadstead_net::port::{LinkState, Port};
-use roadstead_rt::time::Instant;
 use roadstead_shard::Shard;
 use roadstead_spec::{GroupId, Index, NodeId, wire::Version};
 use roadstead_store as store;

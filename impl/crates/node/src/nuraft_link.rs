@@ -10,8 +10,8 @@ use roadstead_base::{
     nuraft::Following,
     settings::HostPort,
 };
+use roadstead_env::rt::time::Instant;
 use roadstead_net::port::{PeerOptions, Port, PortEvent, PortStatus, Via};
-use roadstead_rt::time::Instant;
 use roadstead_spec::{Index, NodeId, wire::ENTRY_BYTES_MAX};
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -29,12 +29,12 @@ use crate::{
     },
 };
 use roadstead_applier::Applier;
-use roadstead_base::{env::random, memory::ClientQuotas};
+use roadstead_base::memory::ClientQuotas;
 use roadstead_config::HeaderPolicy;
+use roadstead_env::{random, rt::time::Instant};
 use roadstead_net::port::{
     Entrances, Handlers, Outlets, Port, PortLimits, PortOptions, PortTimers,
 };
-use roadstead_rt::time::Instant;
 use roadstead_shard::{
     Millis, Shard, ShardOptions,
     trace::{self, Dumps, TraceFile},
@@ -264,12 +264,12 @@ pub async fn open_probed(
     node.wait_until_open(&mut internal).await?;
     node.start(internal, port_inboxes, commands);
     let due = Arc::clone(&node.census.due);
-    roadstead_rt::spawn_local(census::run(handle.node().clone(), node.options.node, due));
+    roadstead_env::rt::spawn_local(census::run(handle.node().clone(), node.options.node, due));
     if !node.waiting.founding.claims.is_empty() {
-        roadstead_rt::spawn_local(crate::founding::run(handle.node().clone()));
+        roadstead_env::rt::spawn_local(crate::founding::run(handle.node().clone()));
     }
-    roadstead_rt::spawn_local(handle.internal().backups().expire_reservations());
-    roadstead_rt::spawn_local(roadstead_cluster::catalog::keep_saved(catalog));
+    roadstead_env::rt::spawn_local(handle.internal().backups().expire_reservations());
+    roadstead_env::rt::spawn_local(roadstead_cluster::catalog::keep_saved(catalog));
     Ok((node, handle))
 }
 

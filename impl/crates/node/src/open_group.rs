@@ -7,7 +7,7 @@ use crate::{
     options::{Factory, GroupError, GroupOptions},
     rpc::Method,
 };
-use roadstead_rt::{retry::Retry, time::Instant};
+use roadstead_env::rt::{retry::Retry, time::Instant};
 use roadstead_spec::{GroupId, NodeId};
 use std::time::Duration;
 

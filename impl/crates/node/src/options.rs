@@ -148,7 +148,7 @@ pub(super) fn founding(
     founders: &[NodeId],
     genesis: &str,
 ) -> Incarnation {
-    Incarnation::of(roadstead_store::salt(cluster, genesis), group, generation, founders)
+    Incarnation::of(roadstead_base::genesis::salt(cluster, genesis), group, generation, founders)
 }
 
 impl GroupOptions {

@@ -8,8 +8,8 @@ use crate::{
     workers::Workers,
 };
 use roadstead_api::catalog::Catalog;
-use roadstead_base::env::clock::unix_time;
 use roadstead_cluster::catalog::LocalCatalog;
+use roadstead_env::clock::unix_time;
 use roadstead_kv::tenant::parse_genesis;
 use roadstead_spec::{
     GroupId,

@@ -11,9 +11,9 @@ use crate::{
     workers::{Notice, threads::Background},
 };
 use roadstead_applier::StateEpoch;
-use roadstead_base::{
+use roadstead_env::{
     engine::{Engine, Read},
-    env::fs::{self, Kind},
+    fs::{self, Kind},
 };
 use roadstead_shard::Shard;
 use roadstead_store::{GroupRecord, LogReader, Registry};

@@ -7,7 +7,7 @@ use roadstead_base::{
     response::{Rejection, Response},
     restore::{Begin, Hash, Message, Order, Origin, Progress, Status},
 };
-use roadstead_rt::retry::Retry;
+use roadstead_env::rt::retry::Retry;
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, version::Release, wire::body::Consistency};
 use std::time::Duration;

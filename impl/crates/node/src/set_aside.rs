@@ -20,8 +20,10 @@ use roadstead_backup::{
     Manifest,
     file::{Record, Writer},
 };
-use roadstead_base::env::fs::{self, File, Replace};
-use roadstead_rt::time::Instant;
+use roadstead_env::{
+    fs::{self, File, Replace},
+    rt::time::Instant,
+};
 use roadstead_shard::{Millis, Shard};
 use roadstead_spec::GroupId;
 use roadstead_store::{

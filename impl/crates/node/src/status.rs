@@ -22,8 +22,8 @@ use crate::{
 };
 use roadstead_api::types::{Alarm, NodeStatus, PeerState, PeerStatus, StorageStatus};
 use roadstead_cluster::catalog::LocalCatalog;
+use roadstead_env::rt::time::Instant;
 use roadstead_net::port::{LinkState, Port, PortStatus};
-use roadstead_rt::time::Instant;
 use roadstead_shard::Shard;
 use roadstead_spec::{
     GroupId, NodeId, priority,

@@ -10,7 +10,7 @@ use roadstead_api::{
     overview::{Election, EventRow},
     types::TransferStatus,
 };
-use roadstead_base::env::clock::unix_time;
+use roadstead_env::clock::unix_time;
 use roadstead_shard::Summary;
 use roadstead_spec::{
     GroupId, NodeId,

@@ -10,8 +10,7 @@ pub(crate) mod watermarks;
 use roadstead_applier::{
     ANSWER_BYTES_MAX, Applier, ApplierSender, ApplierThread, Done, GroupKey, Job, NotSent, Work,
 };
-use roadstead_base::engine::EngineError;
-use roadstead_rt::time::Instant;
+use roadstead_env::{engine::EngineError, rt::time::Instant};
 use roadstead_shard::{
     LogRead,
     pbft::check::{Check, Checked},

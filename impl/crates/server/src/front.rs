@@ -28,7 +28,8 @@ use flow::Flow;
 use glue::LocalExecutor;
 use hyper::{body::Incoming, service::Service};
 use hyper_util::{rt::TokioIo, server::conn::auto, service::TowerToHyperService};
-use roadstead_base::{env::clock, flow::AtomicQuota, settings::Timers};
+use roadstead_base::{flow::AtomicQuota, settings::Timers};
+use roadstead_env::clock;
 #[cfg(feature = "etcd")]
 use roadstead_etcd as etcd;
 use roadstead_http::{
@@ -72,7 +73,7 @@ pub(crate) fn serve(handle: &Handle, options: &mut NodeOptions) -> Handlers {
     if options.tls.as_ref().map(|tls| tls.demands.peers).unwrap_or_default()
         < Protection::Certificate
     {
-        roadstead_rt::spawn_local(Arc::clone(users).warn_of_open_peers(token.is_some()));
+        roadstead_env::rt::spawn_local(Arc::clone(users).warn_of_open_peers(token.is_some()));
     }
     let (users, hosts) = (Arc::clone(users), Arc::clone(hosts));
     let logins: LoginHandler = Box::new(move |group, consistency, credentials| {
@@ -121,10 +122,11 @@ async fn serve_connection(front: Front, connection: HttpConnection, timers: Time
         once.keep_alive(false).max_buf_size(HEAD_BYTES_MAX);
         let serving = once.serve_connection(TokioIo::new(stream), service);
         // However it ends, the place is free for the next one.
-        let _ = roadstead_rt::time::timeout(PROBE_TIME, serving).await;
+        let _ = roadstead_env::rt::time::timeout(PROBE_TIME, serving).await;
         return;
     }
-    let admission = roadstead_rt::time::timeout(timers.read_timeout, exclusion.admit(&mut stream));
+    let admission =
+        roadstead_env::rt::time::timeout(timers.read_timeout, exclusion.admit(&mut stream));
     let opening = tokio::select! {
         biased;
         opening = admission => opening.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),

@@ -3,10 +3,13 @@
 
 use roadstead_api::types::Role;
 use roadstead_backup::{Fault, Plan, persist};
-use roadstead_base::{env::fs, restore::Progress};
+use roadstead_base::restore::Progress;
 use roadstead_command::failure::Failure;
+use roadstead_env::{
+    fs,
+    rt::time::{Instant, sleep},
+};
 use roadstead_node::{Data, Handle, NodeOptions, Restoring, reserve_group};
-use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use std::{
     fmt::Display,

@@ -5,14 +5,14 @@
 //! `group_id`, and many consensus groups.
 
 use roadstead_api::types::{GroupStatus, NodeStatus};
-use roadstead_base::{env::Worker, state_machine::StateMachine};
+use roadstead_base::state_machine::StateMachine;
 use roadstead_config::{BackupSchedule, HostName, HostPort, Origin};
+use roadstead_env::{Worker, rt::worker::Executor};
 use roadstead_node as node;
 use roadstead_node::{
     Factory, GroupError, GroupOptions, Handle, NodeOptions, Opened, StartError, nuraft::NuRaft,
     probe::Probe,
 };
-use roadstead_rt::worker::Executor;
 use roadstead_spec::{GroupId, Incarnation, NodeId, tenant::Domain};
 use std::{net::SocketAddr, num::NonZero, sync::Arc, time::Duration};
 use tokio::sync::oneshot;

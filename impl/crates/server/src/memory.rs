@@ -1,10 +1,8 @@
 //! Sizes a node's queues and caches by `memory_bytes`, or else by its cgroup's memory limit.
 
-use roadstead_base::{
-    env,
-    memory::{self, Fitted},
-};
+use roadstead_base::memory::{self, Fitted};
 use roadstead_config::cgroup::MemoryLimit;
+use roadstead_env as env;
 use roadstead_node::NodeOptions;
 use tracing::{info, warn};
 

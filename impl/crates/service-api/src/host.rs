@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use roadstead_base::response::{Rejection, Response};
+use roadstead_env::rt::time::Instant;
 use roadstead_kv::LoginAnswer;
-use roadstead_rt::time::Instant;
 use roadstead_spec::{Index, wire::body::Consistency};
 use std::{ops::Deref, time::Duration};
 use tokio::sync::watch;

@@ -4,7 +4,8 @@
 //! acknowledges an answer, so a group's quota is reset each period instead of being released.
 
 use super::timers::Millis;
-use roadstead_base::{env::batch_size, flow::Quota, response::Response, settings::Limits};
+use roadstead_base::{flow::Quota, response::Response, settings::Limits};
+use roadstead_env::batch_size;
 use roadstead_spec::{GroupId, NodeId, wire::Lane};
 
 const PERIOD_MS: u64 = 400;

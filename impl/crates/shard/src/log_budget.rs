@@ -11,7 +11,8 @@
 //! has a much smaller budget.
 
 use crate::{context::Context, groups::Groups, member::Length, slot::Phase, timers::Millis};
-use roadstead_base::{env::batch_size, settings::Limits};
+use roadstead_base::settings::Limits;
+use roadstead_env::batch_size;
 use roadstead_store::prefix::Local;
 
 const ENTRIES_MAX: usize = 4_000_000;

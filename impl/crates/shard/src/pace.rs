@@ -4,7 +4,8 @@
 //! timeouts grow. A node that leads hundreds of groups sends the idle ones fewer heartbeats.
 
 use crate::timers::Millis;
-use roadstead_base::{env::batch_size, settings::Timers as Timeouts};
+use roadstead_base::settings::Timers as Timeouts;
+use roadstead_env::batch_size;
 
 /// Groups that a pass over all of them looks at in one turn, if the rest can wait. Each look misses
 /// the processor's caches, so a hundred thousand would delay the node's heartbeats.

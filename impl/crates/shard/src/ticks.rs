@@ -5,7 +5,7 @@
 //! an idle leader is visited only for its heartbeats, and an idle follower even less often.
 
 use crate::{activity::Activity, context::Context, groups::Groups, timers::Millis};
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use roadstead_store::prefix::Local;
 
 /// Up to this many awake groups get every tick.

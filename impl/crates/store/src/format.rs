@@ -12,7 +12,7 @@
 //! ```
 
 use super::{advice::REPLACE, record::checksum};
-use roadstead_base::env::{
+use roadstead_env::{
     Instant,
     fs::{self, File, Mode},
     worker,

@@ -6,7 +6,7 @@ use super::{
     prefix,
     prefix::{LENGTH_MAX, Local, NODE, PEERS, Prefix, Purpose, REGISTRY, TOMBSTONES},
 };
-use roadstead_base::engine::Space;
+use roadstead_env::engine::Space;
 use std::collections::BTreeSet;
 
 /// A conflict between storage key prefixes. This indicates a bug, not a user error.

@@ -74,10 +74,8 @@ pub use prefix::Local;
 pub use reader::LogReader;
 pub use reclaim::{Reclaimed, Reclaimer};
 pub use recover::{Kept, OpenedGroup, Recovered};
-pub use registry::{
-    Boots, Change, GroupRecord, Met, NewGroup, Protocol, Registry, RegistryError, salt,
-};
-pub use roadstead_base::engine;
+pub use registry::{Boots, Change, GroupRecord, Met, NewGroup, Protocol, Registry, RegistryError};
+pub use roadstead_env::engine;
 pub use storage::{Storage, StorageError};
 pub use submission::{Append, Completion, Submission, Write};
 pub use thread::{Backlog, Stopped, StorageHandle, StorageThread};

@@ -14,7 +14,7 @@ use super::{
     prefix::Local,
 };
 use bytes::Bytes;
-use roadstead_base::engine::{Batch, Engine, Space};
+use roadstead_env::engine::{Batch, Engine, Space};
 use roadstead_spec::{EntryId, Index, Term, raft::Run};
 use std::collections::VecDeque;
 
@@ -482,7 +482,7 @@ mod tests {
             let mut batch = Batch::default();
             log.truncate(Index(from)).unwrap();
             log.flush(&engine, &mut batch, &mut Buffers::default()).unwrap();
-            engine.commit(batch, roadstead_base::engine::Durability::Synced).unwrap();
+            engine.commit(batch, roadstead_env::engine::Durability::Synced).unwrap();
             assert_eq!(read_item(&engine, Local(1), Index(6)).unwrap().len(), left);
         }
     }

@@ -1,7 +1,7 @@
 //! Errors of a log: damaged data on disk, or an operation that the log does not allow.
 
 use super::{item::ItemError, prefix::Local};
-use roadstead_base::engine::EngineError;
+use roadstead_env::engine::EngineError;
 use roadstead_spec::{Index, Term};
 
 /// Why a log cannot be read.

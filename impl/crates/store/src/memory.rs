@@ -4,7 +4,7 @@
 use crate::prefix::Purpose;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
+use roadstead_env::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
 use std::{
     collections::BTreeMap,
     ops::{Bound, Range},

@@ -11,7 +11,7 @@ use super::{
     witness::Mark,
 };
 use bytes::Bytes;
-use roadstead_base::engine::{Batch, EngineError, Read, Space};
+use roadstead_env::engine::{Batch, EngineError, Read, Space};
 use roadstead_spec::{
     EntryId, GroupId, Incarnation, Index, NodeId,
     history::History,

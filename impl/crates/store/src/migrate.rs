@@ -33,10 +33,7 @@ use super::{
     state_engine,
     witness::{Mark, Witness},
 };
-use roadstead_base::{
-    engine::Engine,
-    env::{self, fs},
-};
+use roadstead_env::{self as env, engine::Engine, fs};
 use std::{
     path::{Path, PathBuf},
     sync::Arc,

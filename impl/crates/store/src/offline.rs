@@ -16,9 +16,9 @@ use super::{
     recover::{self, OpenedGroup},
     segments::SegmentEngine,
 };
-use roadstead_base::{
+use roadstead_env::{
     engine::{Batch, Durability, Engine},
-    env::fs,
+    fs,
 };
 use roadstead_spec::NodeId;
 use std::{

@@ -29,10 +29,11 @@ use super::{
     witness::{Mark, Witness, WitnessError},
     witness_file::{DiskFile, MemoryFile, WitnessFile},
 };
-use roadstead_base::{
+use roadstead_base::memory::Databases;
+use roadstead_env::{
+    self as env,
     engine::{Batch, Durability, Engine, EngineError, Read},
-    env::{self, fs},
-    memory::Databases,
+    fs,
 };
 use roadstead_spec::watermark::{Watermark, Watermarks};
 use std::{

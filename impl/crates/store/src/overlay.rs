@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
+use roadstead_env::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
 use std::{
     cmp::Ordering,
     collections::BTreeMap,

@@ -5,7 +5,7 @@
 //! checks this.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use roadstead_base::engine::Space;
+use roadstead_env::engine::Space;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

@@ -7,7 +7,7 @@ use super::{
     format::{self, Expected, FolderLock, FormatError},
     open::{self, Folder, OpenError},
 };
-use roadstead_base::env::fs;
+use roadstead_env::fs;
 use std::{io, path::Path};
 
 const MARKER: &str = "first-start";

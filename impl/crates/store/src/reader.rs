@@ -6,7 +6,7 @@ use super::{
     prefix::Local, registry::GroupRecord,
 };
 use bytes::Bytes;
-use roadstead_base::engine::{Engine, Space};
+use roadstead_env::engine::{Engine, Space};
 use roadstead_spec::Index;
 use std::{ops::ControlFlow, sync::Arc};
 

@@ -11,12 +11,10 @@ use super::{
     prefix::Local,
     space::{Disk, Reserve, Room},
 };
-use roadstead_base::{
+use roadstead_env::{
+    Instant, Worker,
+    channel::{self, Receiver, RecvTimeoutError, Sender},
     engine::{Engine, EngineError},
-    env::{
-        Instant, Worker,
-        channel::{self, Receiver, RecvTimeoutError, Sender},
-    },
 };
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 

@@ -17,7 +17,7 @@ use super::{
     rounds::Group,
 };
 use bytes::Bytes;
-use roadstead_base::engine::{Engine, EngineError, Read, Space};
+use roadstead_env::engine::{Engine, EngineError, Read, Space};
 use roadstead_spec::{
     EntryId, GroupId, Index,
     history::History,

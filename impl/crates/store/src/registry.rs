@@ -81,11 +81,6 @@ pub struct NewGroup {
     pub genesis: String,
 }
 
-/// What [`Incarnation::of`] takes for the cluster, so that groups with different genesis never talk.
-pub fn salt(cluster: u128, genesis: &str) -> u128 {
-    cluster ^ if genesis.is_empty() { 0 } else { xxhash_rust::xxh3::xxh3_128(genesis.as_bytes()) }
-}
-
 /// A group as it is stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupRecord {

@@ -17,7 +17,7 @@ use super::{
     open::{Folder, OpenError, Store},
     submission::{Submission, Write},
 };
-use roadstead_base::env::fs::{self, Mode};
+use roadstead_env::fs::{self, Mode};
 use roadstead_spec::{GroupId, Incarnation};
 use std::{
     io::{self, Read, Seek, SeekFrom},

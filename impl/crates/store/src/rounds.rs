@@ -14,10 +14,10 @@ use super::{
     submission::{Append, Completion, Submission, Write},
     witness::Mark,
 };
-use roadstead_base::{
+use roadstead_base::watermarks::SharedWatermarks;
+use roadstead_env::{
+    Instant,
     engine::{Batch, Durability, Engine},
-    env::Instant,
-    watermarks::SharedWatermarks,
 };
 use roadstead_spec::{
     EntryId, GroupId, Incarnation, Index,

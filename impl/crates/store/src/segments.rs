@@ -31,9 +31,12 @@ use self::{
 use crate::advice::FULL;
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use roadstead_base::{
+use roadstead_env::{
+    self as env, Worker,
+    channel::Sender,
     engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit},
-    env::{self, Worker, channel::Sender, fs, worker::Joined},
+    fs,
+    worker::Joined,
 };
 use std::{
     fmt, io,

@@ -16,10 +16,7 @@ use crate::{
     open::Folder,
     state_engine,
 };
-use roadstead_base::{
-    engine::Engine,
-    env::{Worker, fs, worker::Repeating},
-};
+use roadstead_env::{Worker, engine::Engine, fs, worker::Repeating};
 use std::{
     io,
     path::{Path, PathBuf},

@@ -31,10 +31,8 @@ use crate::{
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
-use roadstead_base::{
-    engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit},
-    memory::{Databases, STATE_MEMTABLE_BYTES},
-};
+use roadstead_base::memory::{Databases, STATE_MEMTABLE_BYTES};
+use roadstead_env::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
 use std::{
     error::Error,
     fmt, io,

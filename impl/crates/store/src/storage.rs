@@ -10,7 +10,8 @@ use super::{
     submission::{Completion, Submission},
     witness::{LAG_ROUNDS_MAX, Witness, WitnessError},
 };
-use roadstead_base::{engine::EngineError, watermarks::SharedWatermarks};
+use roadstead_base::watermarks::SharedWatermarks;
+use roadstead_env::engine::EngineError;
 use std::sync::Arc;
 
 /// What ends a store. Every one of them is final: nothing may be written, voted or acknowledged any

@@ -6,7 +6,7 @@
 
 use super::prefix::{Local, Prefix, Purpose};
 use bytes::Bytes;
-use roadstead_base::engine::{Batch, Durability, Engine, EngineError, Space};
+use roadstead_env::engine::{Batch, Durability, Engine, EngineError, Space};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::ControlFlow,
@@ -116,7 +116,7 @@ mod tests {
                 .or_default() += 1;
             ControlFlow::Continue(())
         };
-        roadstead_base::engine::Read::scan(&state, Space::State, &[]..&[0xff], &mut count).unwrap();
+        roadstead_env::engine::Read::scan(&state, Space::State, &[]..&[0xff], &mut count).unwrap();
         let data: Vec<_> = left
             .into_iter()
             .map(|((local, epoch, purpose), keys)| (local.0, epoch, purpose, keys))

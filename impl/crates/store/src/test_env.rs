@@ -1,12 +1,10 @@
 //! Lets a test set the clock, the random numbers and the free space that its own thread sees.
 //! Files are real, but are not synced.
 
-use roadstead_base::{
+use roadstead_env::{
+    self as env, Instant, Simulator,
     engine::Engine,
-    env::{
-        self, Instant, Simulator,
-        fs::{self, File, FileSystem, Kind, Mode, OpenFile},
-    },
+    fs::{self, File, FileSystem, Kind, Mode, OpenFile},
 };
 use std::{
     cell::{Cell, RefCell},

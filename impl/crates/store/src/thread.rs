@@ -10,7 +10,7 @@ use super::{
     submission::{Completion, Submission},
     witness::{LAG_ROUNDS_MAX, LAG_TIME_MAX},
 };
-use roadstead_base::env::{Worker, worker::Joined};
+use roadstead_env::{Worker, worker::Joined};
 use roadstead_spec::wire::Lane;
 use std::{io, sync::Arc};
 

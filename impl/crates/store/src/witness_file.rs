@@ -2,7 +2,7 @@
 
 use super::witness::FILE_BYTES;
 use parking_lot::Mutex;
-use roadstead_base::env::fs::{self, File, Mode};
+use roadstead_env::fs::{self, File, Mode};
 use std::{fmt::Debug, io, path::Path, sync::Arc};
 
 /// The file below the witness, so that a simulation can have its own. Offsets and lengths stay

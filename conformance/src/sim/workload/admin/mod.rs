@@ -20,7 +20,7 @@ use crate::sim::{
 };
 use futures_util::future::join3;
 use roadstead::{NodeOptions, node::Handle};
-use roadstead_rt::time::sleep;
+use roadstead_env::rt::time::sleep;
 use roadstead_spec::{GroupId, NodeId};
 use std::{cell::RefCell, time::Duration};
 

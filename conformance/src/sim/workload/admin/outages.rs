@@ -17,7 +17,7 @@ use futures_util::future::{join, join_all};
 use roadstead::api::types::{Alarm, Role};
 use roadstead_api::overview::Health;
 use roadstead_base::settings::Timers;
-use roadstead_rt::time::sleep;
+use roadstead_env::rt::time::sleep;
 use roadstead_shard::Response;
 use roadstead_spec::{GroupId, NodeId, pbft::transfer::INTERVAL_TIMEOUTS, wire::body::Consistency};
 

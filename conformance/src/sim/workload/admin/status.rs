@@ -9,7 +9,7 @@ use crate::sim::{
 };
 use roadstead::api::types::{Alarm, GroupState, GroupStatus, PeerState, Role};
 use roadstead_api::overview::{Health, Overview};
-use roadstead_rt::{tcp::TcpStream, time::timeout};
+use roadstead_env::rt::{tcp::TcpStream, time::timeout};
 use roadstead_spec::{Index, NodeId};
 use std::{collections::BTreeMap, fmt::Debug, time::Duration};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -16,8 +16,8 @@ use crate::sim::{
 };
 use futures_util::future::LocalBoxFuture;
 use hyper::header::HeaderValue;
+use roadstead_env::rt::time::timeout;
 use roadstead_proto::etcdserverpb::{AuthenticateRequest, auth_client::AuthClient};
-use roadstead_rt::time::timeout;
 use roadstead_spec::NodeId;
 use std::{collections::BTreeMap, rc::Rc, time::Duration};
 use tonic::{Code, Status};

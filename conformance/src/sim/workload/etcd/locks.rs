@@ -18,6 +18,7 @@ use crate::sim::{
 };
 use bytes::Bytes;
 use futures_util::future::join;
+use roadstead_env::rt::time::timeout;
 use roadstead_proto::{
     etcdserverpb::{
         self as pb,
@@ -28,7 +29,6 @@ use roadstead_proto::{
     v3electionpb::{self as election, LeaderKey, election_client::ElectionClient},
     v3lockpb::{LockRequest, UnlockRequest, lock_client::LockClient},
 };
-use roadstead_rt::time::timeout;
 use std::time::Duration;
 
 const NAME: &str = "queue";

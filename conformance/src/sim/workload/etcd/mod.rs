@@ -82,7 +82,7 @@ fn pick<T: Clone>(choices: &[T]) -> T {
 }
 
 async fn pause(ms: u64) {
-    roadstead_rt::time::sleep(Duration::from_millis(ms)).await;
+    roadstead_env::rt::time::sleep(Duration::from_millis(ms)).await;
 }
 
 pub(super) async fn run(plan: Plan) {

@@ -14,7 +14,7 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor, prost::Message};
-use roadstead_rt::tcp::TcpStream;
+use roadstead_env::rt::tcp::TcpStream;
 use roadstead_spec::NodeId;
 use serde_json::Value;
 use std::{
@@ -77,7 +77,7 @@ struct Spawn;
 
 impl<F: Future + 'static> hyper::rt::Executor<F> for Spawn {
     fn execute(&self, task: F) {
-        roadstead_rt::spawn_local(task);
+        roadstead_env::rt::spawn_local(task);
     }
 }
 
@@ -92,7 +92,7 @@ impl Channel {
             1 << 20
         });
         let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.ok()?;
-        roadstead_rt::spawn_local(connection);
+        roadstead_env::rt::spawn_local(connection);
         Some(Self { sender, encoding, host: "cluster".into(), metadata: HeaderMap::new() })
     }
 

@@ -12,11 +12,11 @@ use crate::sim::{
     workload::{check, now},
 };
 use futures_util::stream;
+use roadstead_env::rt::time::timeout;
 use roadstead_proto::{
     etcdserverpb::{self as pb, watch_client::WatchClient, watch_request::RequestUnion},
     mvccpb::Event,
 };
-use roadstead_rt::time::timeout;
 use std::{
     collections::{BTreeMap, VecDeque},
     time::Duration,

@@ -6,10 +6,8 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use roadstead::{Group, GroupOptions, config::Protocol};
 use roadstead_backup::{Fault, Plan, Source, Target, file::Writer};
-use roadstead_base::{
-    env::fs,
-    restore::{Begin, Progress},
-};
+use roadstead_base::restore::{Begin, Progress};
+use roadstead_env::fs;
 use roadstead_node::Restoring;
 use roadstead_spec::{Index, NodeId, wire::body::Consistency};
 use std::{cell::Cell, path::PathBuf, sync::Arc};

@@ -9,9 +9,9 @@ use roadstead::{
     Command, StateMachine,
     database::{Database, DatabaseError, DatabaseMachine, Place, Records, Snapshot},
 };
-use roadstead_base::{
+use roadstead_env::{
+    self as env,
     engine::{Batch, Change, Durability, Engine, Space},
-    env,
 };
 use std::{io::BufRead, ops::ControlFlow, path::Path, sync::Arc, time::Duration};
 

@@ -10,7 +10,7 @@ use crate::sim::{
 };
 use futures_util::future::{join, join_all};
 use roadstead::{api::types::Role, node::Members};
-use roadstead_rt::{
+use roadstead_env::rt::{
     spawn_local,
     time::{sleep, timeout},
 };

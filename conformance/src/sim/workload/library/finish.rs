@@ -18,7 +18,7 @@ use roadstead::{
     GroupOptions, Response, Typed,
     applier::testing::{HarnessError, StateMachineHarness},
 };
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use roadstead_spec::{
     sessions::{ANSWER_BYTES_MAX, TABLE_BYTES_MAX},
     wire::body::Consistency,

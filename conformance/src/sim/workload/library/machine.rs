@@ -12,7 +12,7 @@ use roadstead::{
     Command, StateMachine, StateMachineError, StateRead, StateWrite, Typed,
     state_machine::{Describes, Genesis, KEY_BYTES_MAX, Predicate, SizeGauge},
 };
-use roadstead_base::env::Instant;
+use roadstead_env::Instant;
 use std::time::Duration;
 
 #[derive(Default)]

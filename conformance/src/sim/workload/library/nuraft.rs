@@ -13,7 +13,7 @@ use crate::sim::{
     world::{self, network::name_of},
 };
 use roadstead::nuraft::NuRaft;
-use roadstead_rt::{tcp::TcpStream, time::timeout};
+use roadstead_env::rt::{tcp::TcpStream, time::timeout};
 use roadstead_spec::{
     NodeId,
     wire::{

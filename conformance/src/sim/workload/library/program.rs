@@ -15,8 +15,7 @@ use roadstead::{
     node::{GroupError, Handle},
     state_machine::SizeGauge,
 };
-use roadstead_base::env::Instant;
-use roadstead_rt::spawn_local;
+use roadstead_env::{Instant, rt::spawn_local};
 use roadstead_spec::NodeId;
 
 pub(in crate::sim) async fn run(id: NodeId, node: Handle) {

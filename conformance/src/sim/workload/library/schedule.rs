@@ -11,7 +11,7 @@ use roadstead_backup::{
     archive::{Archive, Listing},
     file::Contents,
 };
-use roadstead_base::env::fs;
+use roadstead_env::fs;
 use roadstead_spec::archive::{Content, Object};
 use std::{collections::BTreeMap, num::NonZero, time::Duration};
 

@@ -11,7 +11,7 @@ use crate::{
     catalog::{Head, Progress},
     types::{Alarm, GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus, Role},
 };
-use roadstead_base::env::clock::unix_time;
+use roadstead_env::clock::unix_time;
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
     cluster::{

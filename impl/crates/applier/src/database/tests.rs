@@ -15,10 +15,10 @@ use crate::{
 use bytes::Bytes;
 use roadstead_base::state_machine::Command;
 use roadstead_base::{
-    engine::{Read, Space},
     nuraft::{Action, Answer, Step},
     restore::Message,
 };
+use roadstead_env::engine::{Read, Space};
 use roadstead_spec::GroupId;
 use roadstead_spec::{
     EntryId, Incarnation, Index, NodeId, Term, nuraft::Position, wire::body::DigestRequest,

@@ -7,11 +7,11 @@ use super::{DatabaseError, Pulse, Snapshot};
 use crate::{digest::hash_item, failure::panic_text};
 use bytes::{Buf, Bytes};
 use roadstead_base::{
-    env::batch_size,
     restore::Origin,
     sha256::Sha256,
     state_machine::{StateRead, StateWrite},
 };
+use roadstead_env::batch_size;
 use roadstead_spec::Index;
 use std::{
     io::{self, BufRead, Read, Write},

@@ -5,10 +5,12 @@ use super::{
     image::{self, Reader},
 };
 use bytes::Bytes;
-use roadstead_base::{
+use roadstead_base::state_machine::{
+    Command, StateMachine, StateMachineError, StateRead, StateWrite,
+};
+use roadstead_env::{
+    batch_size,
     engine::{Batch, Change},
-    env::batch_size,
-    state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
 };
 use roadstead_spec::{EntryId, Index};
 use roadstead_store::{GroupRecord, Protocol, RESET};

@@ -8,7 +8,7 @@ use crate::{
     recent::Recent,
     transfer_error::{Gone, ReadError},
 };
-use roadstead_base::env::{
+use roadstead_env::{
     Worker,
     channel::{self, Receiver, RecvTimeoutError},
 };

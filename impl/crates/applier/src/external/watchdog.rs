@@ -2,7 +2,7 @@
 //!
 //! Nothing can end such a call. Its group stops, and a new thread takes the place of its own.
 
-use roadstead_base::env::{Instant, worker::sleep};
+use roadstead_env::{Instant, worker::sleep};
 use std::{
     sync::{
         Arc,

@@ -18,7 +18,7 @@ use crate::{
     transaction::View,
 };
 use bytes::Bytes;
-use roadstead_base::engine::{Batch, Durability, Engine, Read, Space};
+use roadstead_env::engine::{Batch, Durability, Engine, Read, Space};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     database::{Found, Resume, resume},

@@ -24,11 +24,11 @@ use crate::{
 use bytes::Bytes;
 use roadstead_base::{
     answer::{Answer, Withheld},
-    engine::{Batch, Read},
     flow::Account,
     restore,
     state_machine::StateMachine,
 };
+use roadstead_env::engine::{Batch, Read};
 use roadstead_spec::{EntryId, Index, trace::Content};
 use roadstead_store::{entry::Entry, pool::Pool, prefix};
 use std::{collections::VecDeque, sync::Arc, time::Duration};

@@ -6,7 +6,7 @@ use crate::{
     job::{Done, JobName, Outcome},
 };
 use bytes::Bytes;
-use roadstead_base::engine::Read;
+use roadstead_env::engine::Read;
 use roadstead_spec::Index;
 use std::time::Duration;
 

@@ -5,9 +5,9 @@
 
 use super::{Buffers, Group, Query, Taken};
 use crate::{TURN_COST_MAX, failure::Failure, job::Done, run::Run};
-use roadstead_base::{
+use roadstead_env::{
+    Instant, batch_size,
     engine::{Batch, Read},
-    env::{Instant, batch_size},
 };
 use roadstead_spec::EntryId;
 

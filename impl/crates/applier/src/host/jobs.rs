@@ -12,10 +12,8 @@ use crate::{
     staging::Stage,
     sweep::Sweeper,
 };
-use roadstead_base::{
-    engine::{Durability, EngineError},
-    state_machine::{KEY_BYTES_MAX, StateMachine},
-};
+use roadstead_base::state_machine::{KEY_BYTES_MAX, StateMachine};
+use roadstead_env::engine::{Durability, EngineError};
 use roadstead_spec::{Index, NodeId, wire::body::DigestRequest};
 use roadstead_store::prefix::Local;
 

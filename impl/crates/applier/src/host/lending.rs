@@ -7,7 +7,7 @@ use crate::{
     ids::StateEpoch,
     job::{Done, JobName, Outcome},
 };
-use roadstead_base::engine::{Batch, EngineError};
+use roadstead_env::engine::{Batch, EngineError};
 
 impl Applier {
     /// From now on the caller runs each [`Applier::background_job`], after each turn.

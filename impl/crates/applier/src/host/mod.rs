@@ -22,11 +22,10 @@ use crate::{
     sweep::Sweeper,
     sync::{SyncTicket, Synced, Syncs, Waiter},
 };
-use roadstead_base::{
+use roadstead_base::{flow::AtomicQuota, memory::WRITE_ANSWERS_BYTES_MAX};
+use roadstead_env::{
+    batch_size,
     engine::{Batch, Durability, Engine, EngineError},
-    env::batch_size,
-    flow::AtomicQuota,
-    memory::WRITE_ANSWERS_BYTES_MAX,
 };
 use roadstead_spec::Index;
 use roadstead_store::prefix::Local;

@@ -2,7 +2,8 @@
 
 use crate::support::{FIRST_EPOCH, Node, group, open};
 use roadstead_applier::{Outcome, SliceDigest, Work, digest};
-use roadstead_base::{engine::Engine, state_machine::KEY_BYTES_MAX};
+use roadstead_base::state_machine::KEY_BYTES_MAX;
+use roadstead_env::engine::Engine;
 use roadstead_spec::{Index, wire::body::DigestRequest};
 use roadstead_store::memory::Survivors;
 use sha2::{Digest, Sha256};

@@ -9,10 +9,12 @@ use super::{
     sweeper::Sweeper,
 };
 use crate::{Error, Export, file::Header};
-use roadstead_base::env::clock::unix_time;
-use roadstead_rt::{
-    task::spawn_local,
-    time::{Instant, sleep},
+use roadstead_env::{
+    clock::unix_time,
+    rt::{
+        task::spawn_local,
+        time::{Instant, sleep},
+    },
 };
 use roadstead_spec::{
     archive::{Chain, Content, LISTING_SECONDS, Mark, Object, is_listing_fresh},
@@ -64,7 +66,7 @@ struct Group {
     failed: Cell<Option<Instant>>,
 }
 
-/// Writes one archive. It must run on an [executor](roadstead_rt::worker::Executor).
+/// Writes one archive. It must run on an [executor](roadstead_env::rt::worker::Executor).
 pub struct Archiver<C> {
     cluster: C,
     settings: BackupSettings,

@@ -89,7 +89,7 @@ impl Archive {
             return Err(Error::Unfit(missing.join("; ")));
         }
         subjects.retain(|it| it.tenant().is_some());
-        let first = roadstead_base::env::random::seed() as usize % subjects.len().max(1);
+        let first = roadstead_env::random::seed() as usize % subjects.len().max(1);
         subjects.rotate_left(first);
         let mut compared = Vec::new();
         for subject in subjects.into_iter().take(count) {

@@ -6,7 +6,7 @@ use crate::{
     file::{Reader, Writer},
 };
 use lz4_flex::frame::{FrameDecoder, FrameEncoder};
-use roadstead_base::env::fs::{self, File};
+use roadstead_env::fs::{self, File};
 use roadstead_spec::archive::{Chain, Content, Goal, Nearest, Object};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 

@@ -23,7 +23,7 @@ pub use progress::{Archived, Status};
 pub use state::{Difference, Restoration, State};
 
 use crate::{Error, Location};
-use roadstead_base::env::{Worker, channel};
+use roadstead_env::{Worker, channel};
 use std::io;
 
 /// Ends the name of an archive's directory.

@@ -2,8 +2,7 @@
 
 use super::Listing;
 use crate::Export;
-use roadstead_base::env::clock::unix_time;
-use roadstead_rt::time::Instant;
+use roadstead_env::{clock::unix_time, rt::time::Instant};
 use roadstead_spec::archive::{self, Content, Mark, Object};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

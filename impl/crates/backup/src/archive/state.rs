@@ -8,7 +8,7 @@ use crate::{
     spool::Spool,
 };
 use bytes::Bytes;
-use roadstead_base::env::fs::OpenFile;
+use roadstead_env::fs::OpenFile;
 use roadstead_kv::{
     Asker, DeleteRangeRequest, LeaseRequest, PutRequest, Request, RequestLimits, RequestOp,
     TXN_OPS_MAX, TxnRequest, export,

@@ -2,8 +2,7 @@
 
 use super::{Archive, Folder, Status, Subject};
 use crate::Error;
-use roadstead_base::env::worker::lower_priority;
-use roadstead_rt::worker;
+use roadstead_env::{rt::worker, worker::lower_priority};
 use std::cell::{Cell, RefCell};
 use tokio::sync::watch;
 

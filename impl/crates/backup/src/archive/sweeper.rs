@@ -2,8 +2,7 @@
 
 use super::{Archive, Subject, store::blocking};
 use crate::Error;
-use roadstead_base::env::clock::unix_time;
-use roadstead_rt::task::spawn_local;
+use roadstead_env::{clock::unix_time, rt::task::spawn_local};
 use roadstead_spec::archive::{Content, Object, next_number};
 use std::{
     cell::{Cell, RefCell},

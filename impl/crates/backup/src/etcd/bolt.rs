@@ -5,7 +5,8 @@
 
 use crate::{Error, damaged};
 use bytes::Bytes;
-use roadstead_base::{env::fs::File, state_machine::VALUE_BYTES_MAX};
+use roadstead_base::state_machine::VALUE_BYTES_MAX;
+use roadstead_env::fs::File;
 
 /// At byte 16 of a meta page, followed by the version.
 pub(super) const MAGIC: [u8; 4] = 0xed0c_daed_u32.to_le_bytes();

@@ -183,7 +183,7 @@ impl Tree {
 mod tests {
     use super::{super::bolt::Database, *};
     use bytes::Buf;
-    use roadstead_base::env::fs::{self, Mode};
+    use roadstead_env::fs::{self, Mode};
 
     /// Long keys give deep trees, so these counts end each level in every possible state.
     #[test]

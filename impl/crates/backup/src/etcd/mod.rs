@@ -19,7 +19,8 @@ use super::{
 };
 use bytes::Bytes;
 use prost::Message;
-use roadstead_base::{env::fs::File, state_machine::VALUE_BYTES_MAX};
+use roadstead_base::state_machine::VALUE_BYTES_MAX;
+use roadstead_env::fs::File;
 use roadstead_kv::{Access, KeyValue, Permission, Users, restore, restore::Opening};
 use roadstead_proto::{authpb, mvccpb};
 use roadstead_spec::tenant::TenantId;
@@ -254,7 +255,7 @@ mod tests {
         bolt_writer::{Layout, Pages},
         *,
     };
-    use roadstead_base::env::fs::{self, Mode};
+    use roadstead_env::fs::{self, Mode};
     use std::io::{self, Write};
 
     fn identity(buckets: [&str; 2], value: u8) -> [u8; 32] {

@@ -6,7 +6,7 @@
 
 use super::EtcdMember;
 use prost::Message;
-use roadstead_base::env::fs::{self, Mode};
+use roadstead_env::fs::{self, Mode};
 use std::{
     io::{self, Read},
     path::Path,

@@ -13,7 +13,7 @@ use crate::{
     source::{Event, Sink, Wanted},
     trailer::{BLOCK, HASH_BYTES},
 };
-use roadstead_base::env::fs::File;
+use roadstead_env::fs::File;
 use roadstead_kv::{Answer, ExportResponse, Response, decode, restore, restore::Opening};
 use roadstead_spec::GroupId;
 use sha2::{Digest, Sha256};

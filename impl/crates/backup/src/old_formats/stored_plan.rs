@@ -6,10 +6,8 @@
 //! ```
 
 use crate::{Error, Plan, Source, etcd::Snapshot, plan::Chain};
-use roadstead_base::{
-    env::fs::{self, Mode},
-    restore::Hash,
-};
+use roadstead_base::restore::Hash;
+use roadstead_env::fs::{self, Mode};
 use std::{io::Read, path::Path};
 
 type Stored = (Hash, i64, Vec<Chain>);

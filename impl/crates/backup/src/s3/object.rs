@@ -11,8 +11,11 @@ use object_store::{
     aws::AmazonS3, path::Path,
 };
 use reqwest::StatusCode;
-use roadstead_base::env::{channel, fs::OpenFile};
-use roadstead_rt::{task::spawn_local, worker::Executor};
+use roadstead_env::{
+    channel,
+    fs::OpenFile,
+    rt::{task::spawn_local, worker::Executor},
+};
 use std::io;
 use tokio::sync::mpsc;
 

@@ -3,7 +3,7 @@
 //! Start work when [`TokenBucket::delay`] is zero, and [charge](TokenBucket::charge) its cost as soon
 //! as that is known. The bucket can go into debt, so no work is too large to be admitted.
 
-use crate::env::Instant;
+use roadstead_env::Instant;
 use std::{num::NonZeroU64, time::Duration};
 
 /// A full bucket holds the tokens of this much time.

@@ -11,9 +11,10 @@ use super::{
 use crate::{admin::Admin, endpoints::Writer, failure::Failure, group, nodes, output::Output};
 use roadstead_api::types::{DefaultGroup, GroupSpec, GroupState, GroupStatus};
 use roadstead_backup::{Fault, Part, Plan, RestoreOptions, Source, file::Header};
-use roadstead_base::{env::clock::unix_time, settings::HostPort};
+use roadstead_base::settings::HostPort;
 use roadstead_client::{Client, ClientOptions, GroupClient};
 use roadstead_config::{GroupDraft, Protocol};
+use roadstead_env::clock::unix_time;
 use roadstead_kv::restore::RESTORE_BUMP;
 use roadstead_spec::GroupId;
 use serde::Serialize;

@@ -1,7 +1,7 @@
 //! A directory that one command at a time changes, by whole and durable files.
 
 use crate::failure::Failure;
-use roadstead_base::env::fs::{Replace, replace_with};
+use roadstead_env::fs::{Replace, replace_with};
 use std::{
     fs::{self, File, TryLockError},
     io::{self, Write},

@@ -15,7 +15,7 @@ use roadstead_backup::{
     Error,
     archive::{Event, Happening},
 };
-use roadstead_base::env::clock::unix_time;
+use roadstead_env::clock::unix_time;
 use roadstead_kv::journal::Author;
 use roadstead_spec::tenant::{TenantId, TenantName};
 use serde_json::json;

@@ -73,7 +73,7 @@ pub(super) fn describe_unexpired(file: &Path, tenant: &TenantName) -> Result<Cer
 }
 
 pub(super) fn has_expired(certificate: &Certificate) -> bool {
-    certificate.expires_at.is_some_and(|it| it < roadstead_base::env::clock::unix_time().as_secs())
+    certificate.expires_at.is_some_and(|it| it < roadstead_env::clock::unix_time().as_secs())
 }
 
 fn read(from: impl Read) -> io::Result<String> {

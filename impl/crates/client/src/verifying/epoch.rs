@@ -4,7 +4,7 @@
 use super::Members;
 use crate::{Client, ClientOptions, GroupClient, request::End};
 use roadstead_base::{epochs::Epoch, keys::PublicKey};
-use roadstead_rt::{
+use roadstead_env::rt::{
     spawn,
     task::JoinSet,
     time::{Instant, timeout_at},

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use epoch::Known;
 use parking_lot::Mutex;
 use roadstead_base::signing::Verifier;
-use roadstead_rt::{
+use roadstead_env::rt::{
     spawn,
     task::{JoinSet, yield_now},
     time::{Instant, sleep, timeout, timeout_at},

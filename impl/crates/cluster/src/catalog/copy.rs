@@ -6,8 +6,10 @@
 use super::LocalCatalog;
 use parking_lot::Mutex;
 use roadstead_api::catalog::{Catalog, Head};
-use roadstead_base::env::fs::{self, Mode, Replace};
-use roadstead_rt::worker;
+use roadstead_env::{
+    fs::{self, Mode, Replace},
+    rt::worker,
+};
 use roadstead_spec::{
     NodeId,
     cluster::{NodeState, Record},
@@ -144,7 +146,7 @@ pub async fn keep_saved(catalog: Arc<LocalCatalog>) {
             }
         }
         has_failed = saved.is_err();
-        roadstead_rt::time::sleep(SAVE_INTERVAL * if has_failed { 25 } else { 1 }).await;
+        roadstead_env::rt::time::sleep(SAVE_INTERVAL * if has_failed { 25 } else { 1 }).await;
     }
 }
 

@@ -2,7 +2,7 @@
 //! cost of watching a node does not grow with its idle groups.
 
 use roadstead_api::catalog::Head;
-use roadstead_base::env::{batch_size, random};
+use roadstead_env::{batch_size, random};
 use roadstead_spec::{
     GroupId,
     cluster::{NodeReport, Replica},

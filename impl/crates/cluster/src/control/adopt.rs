@@ -11,8 +11,7 @@ use roadstead_api::{
     catalog::{Applied, Head, Lineage},
     types::{ErrorBody, ErrorCode},
 };
-use roadstead_base::env::clock::unix_time;
-use roadstead_rt::retry::Retry;
+use roadstead_env::{clock::unix_time, rt::retry::Retry};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     cluster::{Hold, Intent, Observed, Record, Request, adopter, catalog_founders, decide},

@@ -8,7 +8,7 @@ use super::{
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use roadstead_api::{catalog::Head, types::ErrorBody};
-use roadstead_rt::time::timeout;
+use roadstead_env::rt::time::timeout;
 use roadstead_spec::{NodeId, cluster::Action};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -34,7 +34,7 @@ pub(super) fn reply(handle: &ClusterHandle, message: Message) -> BoxFuture<'_, R
             Message::Poll { from, since } => {
                 if let Some(from) = from {
                     let handle = handle.clone();
-                    roadstead_rt::spawn(async move { follow(&handle, from).await });
+                    roadstead_env::rt::spawn(async move { follow(&handle, from).await });
                 }
                 let _ = timeout(HOLD, handle.catalog().journal.changed(since)).await;
                 Ok(handle.node.inventory(since).await.map_or(Reply::Silence, Reply::Inventory))

@@ -12,8 +12,10 @@ use roadstead_api::{
     catalog::{Head, Lineage},
     types::{ErrorBody, ErrorCode, PeerState},
 };
-use roadstead_base::env::clock::unix_time;
-use roadstead_rt::time::{sleep, timeout};
+use roadstead_env::{
+    clock::unix_time,
+    rt::time::{sleep, timeout},
+};
 use roadstead_spec::{
     cluster::{CATALOG, Hold, Intent, Observed, Request, adopter, decide, raise_version},
     version::Release,
@@ -33,7 +35,7 @@ impl ClusterHandle {
     pub fn keep_catalog(&self) {
         let handle = self.clone();
         if handle.catalog().options.adopts {
-            roadstead_rt::spawn(async move { tokio::join!(run(&handle), etcd::run(&handle)) });
+            roadstead_env::rt::spawn(async move { tokio::join!(run(&handle), etcd::run(&handle)) });
         }
     }
 

@@ -9,7 +9,7 @@ use roadstead_api::{
     types::{ErrorBody, ErrorCode},
 };
 use roadstead_base::settings::HostPort;
-use roadstead_rt::{
+use roadstead_env::rt::{
     retry::Retry,
     time::{Instant, sleep},
 };
@@ -39,7 +39,7 @@ impl ClusterHandle {
         if let Request::SetBackup(change) = &mut request
             && change.id == 0
         {
-            change.id = roadstead_base::env::random::seed() as u32;
+            change.id = roadstead_env::random::seed() as u32;
         }
         self.check_request(&request)
             .await
@@ -93,7 +93,7 @@ impl ClusterHandle {
         // A task, so that it finishes even if the caller goes away.
         let (handle, name) = (self.clone(), shortened(caller));
         let founding =
-            roadstead_rt::spawn(async move { adopt::found(&handle, name, rebuilds).await });
+            roadstead_env::rt::spawn(async move { adopt::found(&handle, name, rebuilds).await });
         let founded = founding.await.map_err(|_| unavailable("the node is shutting down"))??;
         self.sync_copy(founded.head).await?;
         self.change_cluster(caller, Request::Adopt).await.map(|_| founded)
@@ -194,7 +194,7 @@ impl ClusterHandle {
     pub fn audit(&self, caller: &str, change: &str) {
         let (handle, caller, change) = (self.clone(), shortened(caller), shortened(change));
         let call = Call::Change { caller, change, request: None };
-        roadstead_rt::spawn(async move { handle.call_controller(call, FAILOVER).await });
+        roadstead_env::rt::spawn(async move { handle.call_controller(call, FAILOVER).await });
     }
 }
 

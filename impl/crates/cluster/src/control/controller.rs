@@ -12,11 +12,13 @@ use super::{
 use crate::catalog::Inventory;
 use futures_util::future::join_all;
 use roadstead_api::{catalog::Head, types::ErrorBody};
-use roadstead_base::env::clock::unix_time;
-use roadstead_rt::{
-    task::AbortHandle,
-    time::{Instant, sleep, timeout},
-    worker::Executor,
+use roadstead_env::{
+    clock::unix_time,
+    rt::{
+        task::AbortHandle,
+        time::{Instant, sleep, timeout},
+        worker::Executor,
+    },
 };
 use roadstead_spec::{
     GroupId, NodeId,
@@ -187,7 +189,7 @@ impl<'a> Driver<'a> {
             self.pollers.entry(node).or_insert_with(|| {
                 self.awaited.insert(node);
                 let (handle, own) = (self.handle.clone(), self.own.subscribe());
-                roadstead_rt::spawn(poller::run(handle, node, own, self.events.clone()))
+                roadstead_env::rt::spawn(poller::run(handle, node, own, self.events.clone()))
                     .abort_handle()
             });
         }
@@ -241,7 +243,7 @@ impl<'a> Driver<'a> {
 
     fn decide(&self, mut request: Request) -> Result<Vec<Record>, ErrorBody> {
         if let Request::AddGroups(new) = &mut request {
-            new.salt = roadstead_store::salt(self.handle.catalog().cluster, &new.genesis);
+            new.salt = roadstead_base::genesis::salt(self.handle.catalog().cluster, &new.genesis);
         }
         let records = decide(&self.intent, self.controller.observed(), &request)
             .map_err(|it| refused(&it))?;
@@ -270,7 +272,7 @@ impl<'a> Driver<'a> {
         }
         let nodes = self.controller.observed().nodes().keys();
         let spread = join_all(nodes.map(|node| self.act(*node, Vec::new(), Vec::new())));
-        roadstead_rt::spawn(async move {
+        roadstead_env::rt::spawn(async move {
             let _ = timeout(SPREAD_TIMEOUT, spread).await;
             for (to, reply) in replies {
                 let _ = to.send(reply);
@@ -347,9 +349,9 @@ impl<'a> Driver<'a> {
         node: NodeId,
         actions: Vec<Action>,
         forget: Vec<NodeId>,
-    ) -> roadstead_rt::task::JoinHandle<()> {
+    ) -> roadstead_env::rt::task::JoinHandle<()> {
         let (handle, events, from) = (self.handle.clone(), self.events.clone(), *self.own.borrow());
-        roadstead_rt::spawn(async move {
+        roadstead_env::rt::spawn(async move {
             let message = Message::Act { from, actions, forget };
             if let Reply::Acted(failures) = send(&handle, node, message, ACT_TIMEOUT).await
                 && !failures.is_empty()

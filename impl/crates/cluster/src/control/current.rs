@@ -3,7 +3,7 @@
 use super::{ClusterHandle, store};
 use roadstead_api::catalog::Catalog;
 use roadstead_backup::CatalogCopy;
-use roadstead_rt::time::timeout;
+use roadstead_env::rt::time::timeout;
 use std::time::Duration;
 
 /// How long the catalog's quorum may take to confirm the local copy.

@@ -6,7 +6,7 @@ use super::{
     adopt::{found, observe},
 };
 use roadstead_api::types::{NodeStatus, Role};
-use roadstead_rt::time::{Instant, sleep};
+use roadstead_env::rt::time::{Instant, sleep};
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{CATALOG, GroupState, Request, former_members, is_catalog_lost},

@@ -9,7 +9,7 @@ use roadstead_api::{
     types::{ErrorBody, ErrorCode},
 };
 use roadstead_base::response::{Rejection, Response};
-use roadstead_rt::retry::Retry;
+use roadstead_env::rt::retry::Retry;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{Action, Intent, Refusal, Request, TenantRefusal, TenantRequest},
@@ -157,7 +157,7 @@ pub(super) async fn send_directly(
     timeout: Duration,
 ) -> Reply {
     if to == handle.catalog().node {
-        let reply = roadstead_rt::time::timeout(timeout, agent::reply(handle, message));
+        let reply = roadstead_env::rt::time::timeout(timeout, agent::reply(handle, message));
         return reply.await.unwrap_or(Reply::Silence);
     }
     let (bytes, mut retry) =

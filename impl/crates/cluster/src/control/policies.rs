@@ -139,7 +139,7 @@ impl Policies {
                 let wanted = record.tenant.as_ref().map(|it| it.policy.clone());
                 let (handle, events, incarnation) =
                     (handle.clone(), events.clone(), record.incarnation);
-                roadstead_rt::spawn(async move {
+                roadstead_env::rt::spawn(async move {
                     let policy = exchange(&handle, group, wanted).await;
                     let confirmation = Confirmation { group, incarnation, policy };
                     let _ = events.send(Event::Confirmed(Box::new(confirmation))).await;

@@ -7,7 +7,7 @@ use super::{
     message::{Controller, Message, Reply, send},
 };
 use crate::catalog::{Cursor, Inventory};
-use roadstead_rt::time::sleep;
+use roadstead_env::rt::time::sleep;
 use roadstead_spec::NodeId;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};

@@ -3,7 +3,7 @@
 
 use super::{ClusterHandle, agent, store};
 use roadstead_api::{catalog::Head, types::ErrorBody};
-use roadstead_rt::time::{sleep, timeout};
+use roadstead_env::rt::time::{sleep, timeout};
 use roadstead_spec::NodeId;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -41,7 +41,7 @@ impl ClusterHandle {
             (outcome, std::mem::replace(&mut refresh.is_running, true))
         };
         if !is_running {
-            roadstead_rt::spawn(run(self.clone()));
+            roadstead_env::rt::spawn(run(self.clone()));
         }
         timeout(TIMEOUT, async { outcome.wait_for(|it| *it).await.is_ok() }).await.unwrap_or(false)
     }

@@ -7,7 +7,8 @@ use roadstead_api::{
     catalog::{Catalog, Head, Lineage},
     types::ErrorBody,
 };
-use roadstead_base::{env::batch_size, response::Response};
+use roadstead_base::response::Response;
+use roadstead_env::batch_size;
 use roadstead_spec::{GroupId, cluster::Record};
 use serde::de::DeserializeOwned;
 use std::time::Duration;

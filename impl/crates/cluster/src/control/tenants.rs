@@ -9,8 +9,7 @@ use roadstead_api::{
     tenants::TenantResponse,
     types::{ErrorBody, ErrorCode},
 };
-use roadstead_base::env::random;
-use roadstead_rt::retry::Retry;
+use roadstead_env::{random, rt::retry::Retry};
 use roadstead_spec::{
     GroupId,
     cluster::{FIRST_TENANT_GROUP, Refusal, Replica, ReplicaState, TenantChange, TenantRequest},

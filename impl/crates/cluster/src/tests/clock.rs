@@ -1,9 +1,6 @@
 //! A clock that moves only when the test advances it, or when its thread blocks until a deadline.
 
-use roadstead_base::{
-    engine::Engine,
-    env::{self, Instant, Simulator, fs::FileSystem},
-};
+use roadstead_env::{self as env, Instant, Simulator, engine::Engine, fs::FileSystem};
 use std::{cell::Cell, path::Path, sync::Arc, task::Waker, time::Duration};
 
 thread_local! {

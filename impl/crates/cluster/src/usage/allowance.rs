@@ -3,10 +3,8 @@
 use super::{Resource, Throttle, Usage, counters::Counters};
 use parking_lot::Mutex;
 use roadstead_api::catalog::Catalog;
-use roadstead_base::{
-    env::Instant,
-    flow::{Account, AtomicQuota},
-};
+use roadstead_base::flow::{Account, AtomicQuota};
+use roadstead_env::Instant;
 use roadstead_net::port::SpareConnections;
 use roadstead_spec::tenant::{Fingerprint, Policy, TenantId, TenantName, TenantState};
 use std::{

@@ -1,6 +1,6 @@
 //! A tenant's counters, for status, metrics and the log.
 
-use roadstead_base::env::Instant;
+use roadstead_env::Instant;
 use roadstead_spec::tenant::{TenantId, TenantName};
 use std::time::Duration;
 

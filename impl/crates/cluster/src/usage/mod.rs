@@ -14,7 +14,7 @@ pub use throttle::Throttle;
 
 use crate::catalog::LocalCatalog;
 use parking_lot::Mutex;
-use roadstead_base::env::Instant;
+use roadstead_env::Instant;
 use roadstead_net::port::SpareConnections;
 use roadstead_spec::tenant::{Policy, TenantId};
 use std::{

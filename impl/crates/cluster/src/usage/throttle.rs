@@ -1,7 +1,8 @@
 //! A token bucket with a queue in front of it.
 
 use parking_lot::Mutex;
-use roadstead_base::{env::Instant, flow::TokenBucket};
+use roadstead_base::flow::TokenBucket;
+use roadstead_env::Instant;
 use std::{num::NonZeroU64, time::Duration};
 
 /// How soon the head of the queue notices a new rate, or a refund.
@@ -26,11 +27,11 @@ impl Throttle {
     /// Waits for a token, and takes `cost`. The thread does its other work between two callers.
     pub async fn acquire(&self, rate: impl Fn() -> Option<u64>, cost: u64) {
         let _head = self.queue.lock().await;
-        roadstead_rt::task::yield_now().await;
+        roadstead_env::rt::task::yield_now().await;
         loop {
             match self.take(rate(), cost) {
                 Duration::ZERO => return,
-                delay => roadstead_rt::time::sleep(delay.min(RECHECK_INTERVAL)).await,
+                delay => roadstead_env::rt::time::sleep(delay.min(RECHECK_INTERVAL)).await,
             }
         }
     }
@@ -41,7 +42,7 @@ impl Throttle {
         loop {
             match self.with_bucket(rate(), |bucket, now| bucket.debt(now)) {
                 Duration::ZERO => return self.charge(rate(), estimate),
-                debt => roadstead_rt::time::sleep(debt.min(RECHECK_INTERVAL)).await,
+                debt => roadstead_env::rt::time::sleep(debt.min(RECHECK_INTERVAL)).await,
             }
         }
     }

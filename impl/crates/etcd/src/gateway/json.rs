@@ -2,7 +2,7 @@
 
 use crate::protobuf;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, SerializeOptions};
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use serde_json::Value;
 use std::{collections::BTreeMap, io::Write};
 use tonic::codegen::StdError;

@@ -3,9 +3,9 @@
 use super::{Groups, Tenancy, query};
 use crate::{asked::Asked, error};
 use parking_lot::{Mutex, MutexGuard};
+use roadstead_env::rt::time::{Instant, sleep};
 use roadstead_kv::{NodeRequest, tenant::envelop};
 use roadstead_node::router::Scope;
-use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::tenant::{Caller, Credential, Denial, Doubt, Verdict, is_confirmed};
 use std::time::Duration;
 use tonic::Status;

@@ -1,7 +1,7 @@
 //! Keeps the notes of revisions in the data folder. Nothing depends on the file: without it a node
 //! begins its notes anew, and releases that do not know it leave it alone. So it is not synced.
 
-use roadstead_base::env::{
+use roadstead_env::{
     Worker,
     channel::{self, Receiver, Sender},
     fs::{self, Replace},

@@ -11,7 +11,7 @@ use crate::{
 };
 use futures_util::stream;
 use prost_reflect::prost::Message;
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use roadstead_kv::{self as kv, KvError, RangeRequest, Request, SortOrder, SortTarget};
 use roadstead_proto::{etcdserverpb as pb, mvccpb::KeyValue};
 use roadstead_spec::GroupId;

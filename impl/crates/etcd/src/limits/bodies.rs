@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyExt, BodyStream, Full, StreamBody};
 use hyper::body::Frame;
-use roadstead_rt::{task::yield_now, time::Instant};
+use roadstead_env::rt::{task::yield_now, time::Instant};
 use std::{sync::Arc, time::Duration};
 use tonic::{Status, body::Body};
 

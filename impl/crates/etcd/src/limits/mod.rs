@@ -15,7 +15,7 @@ pub(super) use self::watches::WatchLimits;
 use crate::{error, memory::Accounts, offload, passwords::Requester};
 use parking_lot::Mutex;
 use roadstead_cluster::usage::{Allowance, Resource, Slot, Throttle};
-use roadstead_rt::time::timeout;
+use roadstead_env::rt::time::timeout;
 use roadstead_spec::tenant::Fingerprint;
 use std::{
     sync::{

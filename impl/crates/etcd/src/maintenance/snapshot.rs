@@ -8,10 +8,10 @@ use crate::{
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
 use roadstead_backup::{EtcdInput, Fault, SnapshotOwner, write_etcd_snapshot};
+use roadstead_env::rt::worker::Executor;
 use roadstead_kv::{AuthRequest, Request};
 use roadstead_node::{Chunks, Handle};
 use roadstead_proto::etcdserverpb::SnapshotResponse;
-use roadstead_rt::worker::Executor;
 use roadstead_shard::Trouble;
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use std::{collections::BTreeSet, fmt::Display, sync::Arc};

@@ -70,7 +70,7 @@ impl election::election_server::Election for Queues {
         let asked = &Asked::of(&request, &self.groups.policy)?;
         let queue = Queue::new(self, asked, &request.into_inner().name)?;
         let (out, responses) = mpsc::channel(1);
-        roadstead_rt::spawn(async move {
+        roadstead_env::rt::spawn(async move {
             let observed = queue.guard(async { Err::<(), _>(observe(&queue, &out).await) });
             tokio::select! {
                 biased;

@@ -9,9 +9,9 @@ use crate::{
 use axum::http::{Request, Response};
 use http_body_util::{BodyExt, Full, Limited};
 use prost_reflect::DynamicMessage;
+use roadstead_env::rt::time::Instant;
 use roadstead_kv::Asker;
 use roadstead_net::tls::ClientName;
-use roadstead_rt::time::Instant;
 use serde_json::{Map, Value};
 use tonic::{Code, Status, body::Body};
 

@@ -3,8 +3,8 @@
 use axum::http::{HeaderMap, Response};
 use bytes::Bytes;
 use hyper::body::Frame;
+use roadstead_env::rt::time::Instant;
 use roadstead_http::metrics::{EtcdMeter, Method};
-use roadstead_rt::time::Instant;
 use std::sync::Arc;
 use tonic::{Code, Status, body::Body};
 

@@ -20,9 +20,9 @@ use bytes::Bytes;
 use futures_util::stream;
 use prost_reflect::prost::Message;
 use roadstead_base::flow::Permit;
+use roadstead_env::rt::time::Instant;
 use roadstead_kv as kv;
 use roadstead_proto::etcdserverpb::{self as pb, response_op};
-use roadstead_rt::time::Instant;
 use std::sync::Arc;
 use tonic::{
     Status,

@@ -180,7 +180,7 @@ impl Messages {
             self.since_pause += step;
             if self.since_pause >= STEP_BYTES {
                 self.since_pause = 0;
-                roadstead_rt::task::yield_now().await;
+                roadstead_env::rt::task::yield_now().await;
             }
             if step < STEP_BYTES {
                 break;

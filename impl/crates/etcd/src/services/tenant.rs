@@ -14,10 +14,10 @@ use crate::{
 };
 use axum::http::{HeaderMap, Request, Response};
 use roadstead_base::flow::Account;
+use roadstead_env::rt::time::Instant;
 use roadstead_kv::{self as kv, Asker, AuthRequest, NodeRequest, UsersVersion};
 use roadstead_net::tls::ClientName;
 use roadstead_node::router::Scope;
-use roadstead_rt::time::Instant;
 use roadstead_spec::tenant::{Fingerprint, TenantName};
 use std::sync::Arc;
 use tonic::{Status, body::Body};

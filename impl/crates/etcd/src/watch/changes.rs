@@ -10,8 +10,8 @@ use super::{
     },
     message::Events,
 };
+use roadstead_env::rt::retry::Retry;
 use roadstead_kv::{ChangesResponse, NodeRequest};
-use roadstead_rt::retry::Retry;
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
 use tonic::Status;

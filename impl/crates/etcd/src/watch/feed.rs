@@ -16,7 +16,7 @@ use super::{
     scan::Scans,
 };
 use parking_lot::Mutex;
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use roadstead_kv::{ChangesRequest, KvError, NodeRequest};
 use roadstead_node::router::Scope;
 use roadstead_spec::{

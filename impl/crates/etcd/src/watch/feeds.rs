@@ -10,10 +10,10 @@ use super::{
 };
 use parking_lot::Mutex;
 use roadstead_base::{
-    env::batch_size,
     flow::AtomicQuota,
     memory::{WATCH_CACHE_BYTES_MAX, WATCH_SCANS_BYTES_MAX},
 };
+use roadstead_env::batch_size;
 use roadstead_kv::{NodeRequest, UsersVersion};
 use roadstead_node::router::Scope;
 use roadstead_spec::GroupId;
@@ -75,9 +75,9 @@ impl Feeds {
         feeds.insert(group, Arc::downgrade(&feed));
         let feeder = Feeder { groups: groups.without_caller(), feeds: Arc::clone(self) };
         if anywhere {
-            roadstead_rt::spawn(remote::run(feeder, Arc::downgrade(&feed)));
+            roadstead_env::rt::spawn(remote::run(feeder, Arc::downgrade(&feed)));
         } else {
-            roadstead_rt::spawn(local::run(feeder, Arc::downgrade(&feed), moved));
+            roadstead_env::rt::spawn(local::run(feeder, Arc::downgrade(&feed), moved));
         }
         Ok(feed)
     }

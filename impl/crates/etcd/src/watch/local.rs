@@ -6,8 +6,8 @@ use super::{
     feeds::Feeder,
     remote,
 };
+use roadstead_env::rt::time::{Instant, Interval};
 use roadstead_kv::NodeRequest;
-use roadstead_rt::time::{Instant, Interval};
 use roadstead_shard::{Condition, Trouble};
 use roadstead_spec::GroupId;
 use std::{sync::Weak, time::Duration};
@@ -56,7 +56,7 @@ pub(super) async fn run(
     }
     let Some(feed) = feed.upgrade() else { return };
     feed.begin_ending();
-    roadstead_rt::time::sleep(PAUSE).await;
+    roadstead_env::rt::time::sleep(PAUSE).await;
     let probe = query(NodeRequest::UsersVersion.encode(), true);
     let refused = groups.ask(asked, feed.group, probe).await.err();
     let condition = groups.replicas().condition(feed.group);

@@ -3,7 +3,7 @@
 use super::super::error;
 use bytes::{BufMut, Bytes, BytesMut};
 use prost_reflect::prost::Message;
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use roadstead_proto::{
     etcdserverpb as pb,
     mvccpb::{Event, event::EventType},

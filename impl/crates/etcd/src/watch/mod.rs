@@ -75,7 +75,7 @@ impl Watches {
         let requests =
             Streaming::new_request(message::Requests, body, None, Some(message_bytes_max));
         let (out, frames) = outgoing::channel(accounts.calls.clone());
-        roadstead_rt::spawn(
+        roadstead_env::rt::spawn(
             stream::Stream::new(self.clone(), asked, out, accounts.watches.permit()).run(requests),
         );
         let mut response = Response::new(Body::new(frames));

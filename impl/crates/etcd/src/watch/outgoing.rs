@@ -7,10 +7,8 @@ use bytes::{BufMut, Bytes};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use prost_reflect::prost::Message;
-use roadstead_base::{
-    env::batch_size,
-    flow::{Account, Permit},
-};
+use roadstead_base::flow::{Account, Permit};
+use roadstead_env::batch_size;
 use roadstead_proto::etcdserverpb as pb;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
@@ -71,7 +69,7 @@ impl Outgoing {
             if let Ok(permit) = self.account.acquire(self.step_bytes) {
                 return Ok(permit);
             }
-            roadstead_rt::time::sleep(PAUSE).await;
+            roadstead_env::rt::time::sleep(PAUSE).await;
         }
     }
 

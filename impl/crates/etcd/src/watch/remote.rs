@@ -2,7 +2,7 @@
 //! cut off from the leader. The peer streams its changes.
 
 use super::{super::error, feed::Feed, feeds::Feeder};
-use roadstead_rt::time::{Interval, sleep};
+use roadstead_env::rt::time::{Interval, sleep};
 use roadstead_shard::Trouble;
 use roadstead_spec::GroupId;
 use std::{sync::Weak, time::Duration};

@@ -20,13 +20,16 @@ use super::{
     scan::Scan,
 };
 use bytes::Bytes;
-use roadstead_base::{env::batch_size, flow::Permit};
+use roadstead_base::flow::Permit;
 use roadstead_cluster::usage::Slot;
+use roadstead_env::{
+    batch_size,
+    rt::time::{Instant, sleep_until},
+};
 use roadstead_kv::KvError;
 use roadstead_proto::etcdserverpb::{
     self as pb, watch_create_request::FilterType, watch_request::RequestUnion,
 };
-use roadstead_rt::time::{Instant, sleep_until};
 use roadstead_spec::GroupId;
 use std::{collections::BTreeMap, sync::Arc};
 use tonic::{Status, Streaming};

@@ -8,8 +8,8 @@ use roadstead_api::{
     overview::NodeState,
     types::PeerState,
 };
+use roadstead_env::rt::time::{Instant, timeout};
 use roadstead_node::{Handle, NoReport, NodeReport};
-use roadstead_rt::time::{Instant, timeout};
 use roadstead_shard::Summary;
 use roadstead_spec::{
     GroupId, NodeId,

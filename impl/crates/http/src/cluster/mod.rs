@@ -25,8 +25,8 @@ use roadstead_api::{
     overview::{GroupDetail, NodeState, Overview, TenantRow},
     types::ErrorCode,
 };
+use roadstead_env::rt::time::{Instant, timeout};
 use roadstead_node::Handle;
-use roadstead_rt::time::{Instant, timeout};
 use roadstead_spec::{GroupId, NodeId};
 use std::{
     collections::BTreeMap,
@@ -111,7 +111,7 @@ async fn refresh(surveyor: Surveyor, not_before: Option<Instant>) -> Result<Arc<
     let latest = Arc::new(Latest { begun, ended: Instant::now(), overview, json: OnceLock::new() });
     *earlier = responses.nodes;
     if surveys.latest.send_replace(Some(Arc::clone(&latest))).is_none() {
-        roadstead_rt::spawn(forget_when_unused(Arc::downgrade(surveys)));
+        roadstead_env::rt::spawn(forget_when_unused(Arc::downgrade(surveys)));
     }
     Ok(latest)
 }
@@ -137,14 +137,15 @@ pub(super) async fn for_scrape(surveyor: &Surveyor) -> Option<Arc<Latest>> {
     let is_old =
         |it: Arc<Latest>| it.ended.elapsed() >= REUSED_PER_GROUP * it.overview.groups.len() as u32;
     if surveyor.surveys.latest().is_none_or(is_old) && surveyor.surveys.nodes.try_lock().is_ok() {
-        let _ = timeout(SCRAPE_WAIT, roadstead_rt::spawn(refresh(surveyor.clone(), None))).await;
+        let _ =
+            timeout(SCRAPE_WAIT, roadstead_env::rt::spawn(refresh(surveyor.clone(), None))).await;
     }
     surveyor.surveys.latest()
 }
 
 async fn forget_when_unused(surveys: Weak<Surveys>) {
     loop {
-        roadstead_rt::time::sleep(KEPT).await;
+        roadstead_env::rt::time::sleep(KEPT).await;
         let Some(surveys) = surveys.upgrade() else { return };
         let mut nodes = surveys.nodes.lock().await;
         if surveys.latest().is_none_or(|it| it.ended.elapsed() >= KEPT) {

@@ -9,8 +9,8 @@ use super::{
 
 use futures_util::future::join_all;
 use roadstead_api::types::NodeStatus;
+use roadstead_env::rt::time::{Instant, sleep};
 use roadstead_node::Handle;
-use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::{
     GroupId, Index, NodeId,
     cluster::health::{CatchUp, Survey, groups_that_need},
@@ -42,7 +42,7 @@ fn named(groups: &[GroupId], catalog: Option<GroupId>) -> Option<String> {
 
 pub(crate) async fn caught_up(surveyor: &Surveyor, status: &NodeStatus) -> Option<String> {
     // A task, so that probes with a short timeout still get a later result.
-    let check = roadstead_rt::spawn(check_caught_up(surveyor.clone(), status.clone()));
+    let check = roadstead_env::rt::spawn(check_caught_up(surveyor.clone(), status.clone()));
     check.await.unwrap_or_else(|_| Some(ENDING.to_owned()))
 }
 

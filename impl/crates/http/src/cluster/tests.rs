@@ -6,8 +6,8 @@ use roadstead_api::{
     catalog::Head,
     overview::{Election, Health, NodeState, Overview},
 };
+use roadstead_env::rt::time::Instant;
 use roadstead_node::{MemberReport, NodeReport};
-use roadstead_rt::time::Instant;
 use roadstead_shard::{Size, Summary, Trouble};
 use roadstead_spec::cluster::health::health;
 

@@ -3,8 +3,8 @@
 
 use futures_util::future::join_all;
 use parking_lot::{Mutex, MutexGuard};
+use roadstead_env::rt::time::Instant;
 use roadstead_node::{Handle, NoReport};
-use roadstead_rt::time::Instant;
 use roadstead_spec::NodeId;
 use roadstead_store::stats::Histogram;
 use std::{
@@ -140,7 +140,7 @@ impl EtcdMeter {
         let probes = self.probes.iter().zip([true, false]).filter_map(|(turn, is_folder)| {
             let turn = Arc::clone(turn).try_acquire_owned().ok()?;
             let (meter, handle) = (Arc::clone(self), handle.clone());
-            Some(roadstead_rt::spawn(async move {
+            Some(roadstead_env::rt::spawn(async move {
                 if is_folder {
                     meter.measure(&handle).await
                 } else {
@@ -149,7 +149,7 @@ impl EtcdMeter {
                 drop(turn);
             }))
         });
-        let _ = roadstead_rt::time::timeout(PROBE_WAIT, join_all(probes)).await;
+        let _ = roadstead_env::rt::time::timeout(PROBE_WAIT, join_all(probes)).await;
     }
 
     async fn measure(&self, handle: &Handle) {

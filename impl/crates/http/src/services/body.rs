@@ -31,7 +31,7 @@ pub(super) async fn read(host: &Host, group: &Group, mut body: Body) -> Result<V
         }
         Ok(bytes)
     };
-    let read = roadstead_rt::time::timeout(host.read_timeout, read).await;
+    let read = roadstead_env::rt::time::timeout(host.read_timeout, read).await;
     read.map_err(|_| bad("timed out reading the request body".to_owned()))?
 }
 

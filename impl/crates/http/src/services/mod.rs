@@ -22,9 +22,9 @@ use axum::Router;
 use futures_util::future::BoxFuture;
 use roadstead_api::types::{ErrorCode, GroupStatus};
 use roadstead_base::flow::Account;
+use roadstead_env::rt::worker::Executor;
 use roadstead_net::{access::Credentials, port::ConnectionSlot};
 use roadstead_node::{Handle, NodeOptions};
-use roadstead_rt::worker::Executor;
 use roadstead_service_api::{group::Group, host::Login};
 use roadstead_spec::GroupId;
 use std::{
@@ -169,7 +169,7 @@ fn start_thread() -> io::Result<Tasks> {
     let (tasks, mut queue): (Tasks, _) = mpsc::unbounded_channel();
     Executor::new("service-api").with_stack(STACK_BYTES).spawn(async move || {
         while let Some(task) = queue.recv().await {
-            roadstead_rt::spawn(task);
+            roadstead_env::rt::spawn(task);
         }
     })?;
     Ok(tasks)

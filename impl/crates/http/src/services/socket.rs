@@ -9,7 +9,7 @@ use axum::{
     },
     response::Response,
 };
-use roadstead_rt::time::{Instant, Interval, timeout};
+use roadstead_env::rt::time::{Instant, Interval, timeout};
 use roadstead_service_api::{
     group::Group,
     host::{self, Closed},

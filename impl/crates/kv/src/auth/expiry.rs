@@ -7,7 +7,7 @@ use crate::{
     users::{Asker, token},
 };
 use parking_lot::Mutex;
-use roadstead_base::env::clock::unix_time;
+use roadstead_env::clock::unix_time;
 use sha2::{Digest, Sha256};
 use std::{
     collections::BTreeMap,

@@ -6,7 +6,7 @@
 //! meanwhile the last good addresses are tried. Such a thread holds nothing but a name, so it is
 //! never joined.
 
-use roadstead_rt::{
+use roadstead_env::rt::{
     tcp::{self, TcpStream},
     time::{Instant, timeout},
     unix, worker,

@@ -9,7 +9,7 @@ use super::{
 };
 use bytes::{Buf, Bytes};
 use roadstead_base::close::CloseReason;
-use roadstead_rt::time::timeout;
+use roadstead_env::rt::time::timeout;
 use roadstead_spec::{NodeId, watermark::Watermark, wire::PIECE_BYTES_MAX};
 use std::{
     cell::{Cell, OnceCell, RefCell},

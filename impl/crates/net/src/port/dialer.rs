@@ -13,7 +13,7 @@ use super::{
 use crate::tls::Protection;
 use rand::RngExt;
 use roadstead_base::close::CloseReason;
-use roadstead_rt::{
+use roadstead_env::rt::{
     tcp::TcpStream,
     time::{Instant, sleep, timeout},
 };

@@ -53,7 +53,7 @@ impl BindAddress {
         match self {
             Self::Tcp(address) => *address,
             Self::Everywhere(port) => SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), *port),
-            Self::Unix(_) => roadstead_rt::unix::ADDRESS,
+            Self::Unix(_) => roadstead_env::rt::unix::ADDRESS,
         }
     }
 }

@@ -16,7 +16,7 @@ use super::{
 use crate::tls::NodeTls;
 use rand::rngs::StdRng;
 use roadstead_base::close::CloseReason;
-use roadstead_rt::{
+use roadstead_env::rt::{
     task::{AbortHandle, JoinSet},
     time::Instant,
 };
@@ -173,7 +173,7 @@ impl Inner {
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + 'static) -> AbortHandle {
         let mut tasks = self.tasks.borrow_mut();
         while tasks.try_join_next().is_some() {}
-        tasks.insert(roadstead_rt::spawn_local(task))
+        tasks.insert(roadstead_env::rt::spawn_local(task))
     }
 
     /// All tasks, to be awaited or aborted.

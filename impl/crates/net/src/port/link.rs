@@ -17,7 +17,7 @@ use super::{
 use crate::tls::Proof;
 use bytes::{BufMut, Bytes, BytesMut};
 use roadstead_base::close::CloseReason;
-use roadstead_rt::{
+use roadstead_env::rt::{
     tcp::Socket,
     time::{timeout, timeout_at},
 };

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::tls::{Proof, Protection, Selectors};
 use roadstead_base::close::CloseReason;
-use roadstead_rt::{
+use roadstead_env::rt::{
     tcp::{self, TcpListener, TcpStream},
     time::{sleep, timeout},
     unix,

@@ -72,7 +72,7 @@ use entrances::Entrance;
 use inner::{Inner, Parts};
 use peer::Peer;
 use rand::{SeedableRng, rngs::StdRng};
-use roadstead_rt::{tcp::TcpListener, time::timeout};
+use roadstead_env::rt::{tcp::TcpListener, time::timeout};
 use roadstead_spec::{
     GroupId, NodeId,
     version::Release,

@@ -3,7 +3,7 @@
 
 use super::{NotSent, Port, inner::Inner, peer::Peer};
 use roadstead_base::watermarks::SharedWatermarks;
-use roadstead_rt::time::{Instant, timeout_at};
+use roadstead_env::rt::time::{Instant, timeout_at};
 use roadstead_spec::{
     NodeId,
     roll_call::RollCall,

@@ -5,7 +5,7 @@
 
 use bytes::BufMut;
 use parking_lot::Mutex;
-use roadstead_rt::tcp::{self, Socket, TcpStream};
+use roadstead_env::rt::tcp::{self, Socket, TcpStream};
 use std::{
     fmt,
     future::poll_fn,

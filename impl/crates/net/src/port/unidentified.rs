@@ -4,7 +4,7 @@
 //! would keep theirs until the deadline.
 
 use super::slots::ConnectionSlot;
-use roadstead_rt::task::{AbortHandle, yield_now};
+use roadstead_env::rt::task::{AbortHandle, yield_now};
 use std::{collections::VecDeque, sync::Weak};
 
 /// Each connection's slot and task, oldest first.

@@ -7,7 +7,7 @@
 //! one whose client is about to give up (Maurer, "Fail at Scale", 2015: adaptive LIFO).
 
 use roadstead_base::flow::DutyCycle;
-use roadstead_rt::time::{Instant, timeout_at};
+use roadstead_env::rt::time::{Instant, timeout_at};
 use roadstead_spec::GroupId;
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 use tokio::sync::Notify;

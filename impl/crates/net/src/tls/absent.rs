@@ -4,7 +4,7 @@
 use super::{Demands, Expiry, Policy, Proof, Selectors, Tenancy, TlsError, TlsOptions};
 use crate::port::Cipher;
 use roadstead_base::close::CloseReason;
-use roadstead_rt::tcp::Socket;
+use roadstead_env::rt::tcp::Socket;
 use roadstead_spec::NodeId;
 use std::{convert::Infallible, path::Path};
 

@@ -19,7 +19,8 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, Error, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType, date_time_ymd,
 };
-use roadstead_base::{env::clock::unix_time, input};
+use roadstead_base::input;
+use roadstead_env::clock::unix_time;
 use roadstead_spec::{NodeId, tenant::TenantName};
 use rustls::pki_types::ServerName;
 use std::{

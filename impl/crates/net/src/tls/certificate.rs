@@ -5,7 +5,8 @@ use super::{
     options::{Policy, Protection, node_of},
     proof::{ClientName, Proof},
 };
-use roadstead_base::{close::CloseReason, env::fs, input};
+use roadstead_base::{close::CloseReason, input};
+use roadstead_env::fs;
 use roadstead_spec::NodeId;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject};
 use std::{io, path::Path, time::Duration};

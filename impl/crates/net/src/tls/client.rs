@@ -13,7 +13,7 @@ use super::{
 };
 use crate::port::Cipher;
 use roadstead_base::{close::CloseReason, settings::HostPort};
-use roadstead_rt::tcp::Socket;
+use roadstead_env::rt::tcp::Socket;
 use rustls::{ClientConfig, ClientConnection, pki_types::ServerName};
 use std::{path::Path, sync::Arc};
 

@@ -6,11 +6,8 @@
 
 use super::session::reason_of;
 use crate::port::{Cipher, Leaving};
-use roadstead_base::{
-    close::CloseReason,
-    env::{Worker, channel::Sender},
-};
-use roadstead_rt::tcp::Socket;
+use roadstead_base::close::CloseReason;
+use roadstead_env::{Worker, channel::Sender, rt::tcp::Socket};
 use rustls::{Connection, Error};
 use std::{
     future::poll_fn,

@@ -15,8 +15,8 @@ use super::{
 };
 use crate::port::Cipher;
 use parking_lot::Mutex;
-use roadstead_base::{close::CloseReason, env::worker::Repeating, settings::HostPort};
-use roadstead_rt::tcp::Socket;
+use roadstead_base::{close::CloseReason, settings::HostPort};
+use roadstead_env::{rt::tcp::Socket, worker::Repeating};
 use roadstead_spec::NodeId;
 use rustls::{ClientConnection, Connection, ServerConnection, pki_types::ServerName};
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use super::{
     options::{Policy, TlsOptions},
     replacement,
 };
-use roadstead_base::env::{Worker, clock::unix_time, fs, worker::Repeating};
+use roadstead_env::{Worker, clock::unix_time, fs, worker::Repeating};
 use roadstead_spec::NodeId;
 use rustls::pki_types::UnixTime;
 use std::{

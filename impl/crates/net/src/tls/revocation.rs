@@ -6,11 +6,8 @@
 
 use super::{certificate::malformed, error::TlsError, verifier::Verifier};
 use crate::port::Cipher;
-use roadstead_base::{
-    close::CloseReason,
-    env::{Worker, fs, worker::Repeating},
-    input,
-};
+use roadstead_base::{close::CloseReason, input};
+use roadstead_env::{Worker, fs, worker::Repeating};
 use rustls::{
     Connection,
     pki_types::{CertificateDer, CertificateRevocationListDer, pem::PemObject},

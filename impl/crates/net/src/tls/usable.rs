@@ -9,7 +9,8 @@ use super::{
     revocation::{Chain, Revoked},
     session::cause,
 };
-use roadstead_base::{close::CloseReason, env::clock::unix_time};
+use roadstead_base::close::CloseReason;
+use roadstead_env::clock::unix_time;
 use roadstead_spec::NodeId;
 use rustls::{CertificateError, pki_types::UnixTime};
 

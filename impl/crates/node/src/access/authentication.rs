@@ -5,9 +5,11 @@
 //! lost or rolled back opens no other group.
 
 use crate::{Data, Handle, Internal};
-use roadstead_base::env::fs;
+use roadstead_env::{
+    fs,
+    rt::time::{sleep, timeout},
+};
 use roadstead_kv::{self as kv, Asker, AuthRequest, UsersVersion};
-use roadstead_rt::time::{sleep, timeout};
 use roadstead_spec::{
     access::Mode,
     cluster::{Authentication, Request},
@@ -89,7 +91,9 @@ impl Internal<'_> {
             let request = Request::SetAuthentication(Authentication { is_enabled, revision });
             // A task, so that it goes on after the timeout.
             let recording =
-                roadstead_rt::spawn(async move { handle.change_cluster(&caller, request).await });
+                roadstead_env::rt::spawn(
+                    async move { handle.change_cluster(&caller, request).await },
+                );
             let _ = timeout(RECORD_TIMEOUT, recording).await;
         }
     }

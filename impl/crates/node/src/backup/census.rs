@@ -4,7 +4,7 @@ use crate::{local_node::LocalNode, survey::Surveys};
 use futures_util::future::join_all;
 use roadstead_api::catalog::Catalog;
 use roadstead_backup::archive::{Census, Listed, Subject};
-use roadstead_base::env::clock::unix_time;
+use roadstead_env::clock::unix_time;
 use roadstead_shard::Summary;
 use roadstead_spec::{GroupId, NodeId, cluster::GroupState};
 use std::collections::BTreeMap;

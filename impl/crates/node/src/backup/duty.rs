@@ -3,8 +3,10 @@
 use super::{Backups, Shared, remote::Call};
 use futures_util::future::join_all;
 use roadstead_backup::archive::Status;
-use roadstead_base::env::clock::unix_time;
-use roadstead_rt::time::{Instant, sleep};
+use roadstead_env::{
+    clock::unix_time,
+    rt::time::{Instant, sleep},
+};
 use roadstead_spec::{GroupId, archive::Candidate};
 use serde::de::DeserializeOwned;
 use std::{collections::BTreeSet, time::Duration};

@@ -15,12 +15,12 @@ use roadstead_backup::{
     Export, Fault,
     file::{Header, Provenance},
 };
-use roadstead_base::{
-    env::{channel, random},
-    response::{Rejection, Response},
+use roadstead_base::response::{Rejection, Response};
+use roadstead_env::{
+    channel, random,
+    rt::{retry::Retry, time::Instant, worker::Executor},
 };
 use roadstead_kv::journal;
-use roadstead_rt::{retry::Retry, time::Instant, worker::Executor};
 use roadstead_shard::ReplyTo;
 use roadstead_spec::{GroupId, NodeId, wire::body::Consistency};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -58,7 +58,7 @@ pub(super) type Transfers = BTreeMap<u64, (Instant, mpsc::Receiver<Bytes>)>;
 /// Begins to serve a peer's call. False if it is malformed.
 pub(crate) fn serve(backups: Backups, to: ReplyTo, call: &[u8]) -> bool {
     let Ok(call) = postcard::from_bytes(call) else { return false };
-    roadstead_rt::spawn(async move {
+    roadstead_env::rt::spawn(async move {
         let response = match call {
             Call::Duty => encode(Ok(None::<()>)),
             Call::Standing => encode(Ok(backups.standing())),

@@ -6,12 +6,14 @@
 use super::Backups;
 use crate::{Data, GroupError, GroupOptions, router::Target};
 use roadstead_base::{
-    engine::Engine,
-    env::fs,
     response::Response,
     restore::{Hash, Message, Progress, Status},
 };
-use roadstead_rt::{time::sleep, worker};
+use roadstead_env::{
+    engine::Engine,
+    fs,
+    rt::{time::sleep, worker},
+};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, Incarnation, wire::body::Consistency};
 use std::{
@@ -183,7 +185,9 @@ impl Backups {
     pub async fn add_closed_group(&self, options: GroupOptions) -> Result<Incarnation, GroupError> {
         let (handle, (reply, added)) = (self.clone(), oneshot::channel());
         // A caller that disconnects must not release the lock while the group is being created.
-        roadstead_rt::spawn(async move { drop(reply.send(handle.reserve_and_add(options).await)) });
+        roadstead_env::rt::spawn(
+            async move { drop(reply.send(handle.reserve_and_add(options).await)) },
+        );
         added.await.unwrap_or(Err(GroupError::ShuttingDown))
     }
 }

@@ -14,8 +14,8 @@ use roadstead_base::{
     response::Response,
     restore::{self, Progress},
 };
+use roadstead_env::rt::time::{Instant, sleep};
 use roadstead_kv::journal;
-use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use std::{
     io::{self, Write},

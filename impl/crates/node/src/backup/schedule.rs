@@ -15,15 +15,15 @@ use roadstead_backup::{
     CatalogCopy, Location,
     archive::{Archive, Archiver, Cluster, Listed, Opened, Round, Span, check_recipient},
 };
-use roadstead_base::{
-    env::{fs, random},
-    settings::S3Options,
+use roadstead_base::settings::S3Options;
+use roadstead_env::{
+    fs, random,
+    rt::{
+        time::{Instant, sleep, timeout},
+        worker::Executor,
+    },
 };
 use roadstead_kv::NodeRequest;
-use roadstead_rt::{
-    time::{Instant, sleep, timeout},
-    worker::Executor,
-};
 use roadstead_shard::Operation;
 use roadstead_spec::{
     GroupId, NodeId,
@@ -70,7 +70,7 @@ pub(crate) fn prepare_schedule(
     Ok(move |backups: Backups| {
         backups.shared.duty.lock().age =
             configured.is_some().then(|| (Instant::now(), Duration::ZERO));
-        roadstead_rt::spawn(Schedule { backups, cluster, s3, configured }.start(data));
+        roadstead_env::rt::spawn(Schedule { backups, cluster, s3, configured }.start(data));
     })
 }
 

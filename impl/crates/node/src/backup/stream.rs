@@ -3,8 +3,7 @@
 use super::Saving;
 use bytes::Bytes;
 use roadstead_backup::{Manifest, file::Writer};
-use roadstead_base::env::{Worker, worker};
-use roadstead_rt::time::Instant;
+use roadstead_env::{Worker, rt::time::Instant, worker};
 use std::{io, time::Duration};
 use tokio::sync::mpsc::{self, error::TrySendError};
 

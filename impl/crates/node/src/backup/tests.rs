@@ -8,10 +8,8 @@ use crate::{
     },
 };
 use roadstead_backup::Export;
-use roadstead_base::{
-    env::Instant,
-    restore::{Order, Origin, Progress, Status},
-};
+use roadstead_base::restore::{Order, Origin, Progress, Status};
+use roadstead_env::Instant;
 use roadstead_spec::wire::body::Consistency;
 use serde_json::json;
 use std::{cell::Cell, io::Write, rc::Rc, time::Duration};

@@ -7,8 +7,7 @@ use crate::{
     options::first_incarnation,
     rpc::{Method, PAGE_GROUPS, PAGES_MAX},
 };
-use roadstead_base::env::batch_size;
-use roadstead_rt::time::timeout;
+use roadstead_env::{batch_size, rt::time::timeout};
 use roadstead_spec::{
     NodeId,
     census::{Report, conclude},

@@ -3,7 +3,7 @@
 use super::Group;
 use crate::{GroupError, MemberState, Role, Watch, command::Command, router::neutral_query};
 use roadstead_base::response::{NoAnswer, Rejection, Response};
-use roadstead_rt::{
+use roadstead_env::rt::{
     retry::Retry,
     time::{Instant, timeout_at},
 };

@@ -3,7 +3,7 @@
 use super::Group;
 use crate::{GroupError, command::Command, founding::WARN_INTERVAL};
 use roadstead_api::types::{GroupState, MembersChange};
-use roadstead_rt::{retry::Retry, time::Instant};
+use roadstead_env::rt::{retry::Retry, time::Instant};
 use roadstead_shard::NotChanged;
 use roadstead_spec::{Index, NodeId, raft::Unchanged};
 use std::time::Duration;

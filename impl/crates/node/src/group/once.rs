@@ -6,7 +6,7 @@ use roadstead_base::{
     response::{NoAnswer, Rejection, Response},
     sessions::Slot,
 };
-use roadstead_rt::retry::Retry;
+use roadstead_env::rt::retry::Retry;
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Receipt};
 

@@ -8,7 +8,7 @@ use crate::{
 };
 use roadstead_api::types::{Approval, Approvals, Role};
 use roadstead_base::{response::Response, settings::HostPort};
-use roadstead_rt::retry::Retry;
+use roadstead_env::rt::retry::Retry;
 use roadstead_shard::{NotApproved, NotChanged};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,

@@ -61,7 +61,7 @@ impl Internal<'_> {
         let (sender, receiver) = watch::channel(false);
         // The node may have been removed before it started.
         catalog.mark_changed();
-        roadstead_rt::spawn(async move {
+        roadstead_env::rt::spawn(async move {
             loop {
                 tokio::select! {
                     biased;
@@ -100,7 +100,10 @@ mod tests {
             let mut exclusion = handle.internal().watch_exclusion();
             let mut next = async || {
                 let limit = Duration::from_secs(60);
-                roadstead_rt::time::timeout(limit, exclusion.changed()).await.unwrap().unwrap();
+                roadstead_env::rt::time::timeout(limit, exclusion.changed())
+                    .await
+                    .unwrap()
+                    .unwrap();
                 *exclusion.borrow()
             };
             handle.set_condition(1, Some(led_by(None, Some(Trouble::Removed))));

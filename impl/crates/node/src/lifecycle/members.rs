@@ -7,7 +7,7 @@ use crate::{
 };
 use roadstead_api::types::{Approval, Approvals};
 use roadstead_applier::GroupKey;
-use roadstead_base::env::random;
+use roadstead_env::random;
 use roadstead_shard::{Joining, NotApproved, NotPassedOn};
 use roadstead_spec::{
     GroupId, Incarnation,

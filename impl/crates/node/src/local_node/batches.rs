@@ -7,7 +7,7 @@ use crate::{
     command::{COMMANDS_MAX, Command},
     reply::Outcomes,
 };
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use std::cell::RefCell;
 use tokio::sync::mpsc::{self, Sender};
 
@@ -33,7 +33,7 @@ impl LocalNode {
         let (sender, mut requests) = mpsc::channel(COMMANDS_MAX);
         let (outcomes, mut received): (Outcomes, _) = mpsc::unbounded_channel();
         BATCHING.set(Some([self.commands.clone(), sender]));
-        roadstead_rt::spawn_local(async move {
+        roadstead_env::rt::spawn_local(async move {
             while let Some(batch) = received.recv().await {
                 batch.into_iter().for_each(|outcome| _ = outcome.send());
             }

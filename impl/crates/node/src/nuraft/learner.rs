@@ -10,7 +10,7 @@ use roadstead_base::{
     frame::{ConnId, Frame},
     nuraft::{Action, Following},
 };
-use roadstead_rt::time::{Instant, sleep, timeout};
+use roadstead_env::rt::time::{Instant, sleep, timeout};
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     nuraft::{Append, Heard, Position, Refusal, Verdict},

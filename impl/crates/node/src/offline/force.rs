@@ -2,7 +2,7 @@
 
 use super::{Error, group_write, registry_write, stopped::is_catching_up};
 use crate::{Data, GroupError, NodeOptions, lifecycle::members::after_lost_writes};
-use roadstead_base::env::random;
+use roadstead_env::random;
 use roadstead_spec::{
     Incarnation, Index, NodeId,
     cluster::CATALOG,

@@ -11,12 +11,12 @@ use roadstead_backup::{
     Export,
     file::{Header, Provenance},
 };
-use roadstead_base::{
-    engine::{Engine, Space},
-    env::clock::unix_time,
-    restore::{CLOSED, Origin},
-};
+use roadstead_base::restore::{CLOSED, Origin};
 use roadstead_cluster::catalog::read_copy;
+use roadstead_env::{
+    clock::unix_time,
+    engine::{Engine, Space},
+};
 use roadstead_shard::pbft;
 use roadstead_spec::{EntryId, GroupId, Index, NodeId, raft::HardState};
 use roadstead_store::{OpenedGroup, Protocol, Recovered, offline::ReadOnly, prefix};

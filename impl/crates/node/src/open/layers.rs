@@ -31,7 +31,9 @@ impl Hooks for Layers {
             Method::Cluster => {
                 let Some(reply) = self.cluster.respond(arguments) else { return false };
                 let node = self.handle.node().clone();
-                roadstead_rt::spawn(async move { node.respond_to_call(to, reply.await).await });
+                roadstead_env::rt::spawn(
+                    async move { node.respond_to_call(to, reply.await).await },
+                );
                 true
             }
             Method::Backup => backup::serve(self.handle.internal().backups(), to, arguments),

@@ -1,6 +1,6 @@
 use super::*;
 use crate::tests::{id, logged, options, raft, run, stepped};
-use roadstead_base::engine::{Batch, Durability, Space};
+use roadstead_env::engine::{Batch, Durability, Space};
 
 #[test]
 fn the_port_gets_the_configured_limits_and_announces_the_release() {

@@ -8,10 +8,10 @@ use crate::{
 use roadstead_api::types::GroupState;
 use roadstead_backup::{Export, Fault, archive::Span};
 use roadstead_base::{
-    engine::Read,
     restore::{self, Origin},
     state_machine::Genesis,
 };
+use roadstead_env::engine::Read;
 use roadstead_kv::journal;
 use roadstead_spec::{GroupId, Incarnation, tenant::TENANT};
 use std::sync::Arc;

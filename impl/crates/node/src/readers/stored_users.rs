@@ -4,10 +4,10 @@
 use super::ReadHandler;
 use bytes::Bytes;
 use roadstead_base::{
-    engine::{Read, Space},
     response::Rejection,
     state_machine::{StateMachine, StateMachineError, StateRead, VisitState},
 };
+use roadstead_env::engine::{Read, Space};
 use roadstead_kv::Kv;
 use roadstead_spec::GroupId;
 use roadstead_store::prefix::{self, Prefix};

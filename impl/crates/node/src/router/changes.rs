@@ -11,8 +11,8 @@ use roadstead_base::{
     outcome::Outcome,
     response::{Rejection, Response},
 };
+use roadstead_env::rt::time::{Instant, timeout, timeout_at};
 use roadstead_kv::{ChangesRequest, ChangesResponse, KvError, NodeRequest};
-use roadstead_rt::time::{Instant, timeout, timeout_at};
 use roadstead_shard::{Hop, Operation, PeerCall};
 use roadstead_spec::{
     GroupId, Index, NodeId,
@@ -98,7 +98,12 @@ impl Senders {
             let (credits, receiver) = mpsc::channel(WINDOW);
             self.0.retain(|_, sender| !sender.credits.is_closed());
             self.0.insert(key, Sender { expected: (stream, 0), credits });
-            roadstead_rt::spawn(send(router.clone(), call.group, call.bytes.clone(), receiver));
+            roadstead_env::rt::spawn(send(
+                router.clone(),
+                call.group,
+                call.bytes.clone(),
+                receiver,
+            ));
         }
         // After a lost credit, pages would arrive in the wrong positions.
         let Some(sender) = self.0.get_mut(&key).filter(|it| it.expected == (stream, sequence))

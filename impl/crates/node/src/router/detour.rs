@@ -10,7 +10,7 @@ use super::{
     is_about_the_replica, linearizable, neutral_query,
 };
 use roadstead_base::outcome::Outcome;
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 use roadstead_shard::{Operation, Trouble};
 use roadstead_spec::{
     GroupId, NodeId,
@@ -55,7 +55,9 @@ impl Router {
         if state.next_probe.get(&group).is_none_or(|due| *due <= now) {
             state.next_probe.insert(group, now + PROBE_INTERVAL);
             drop(state);
-            roadstead_rt::spawn(self.charged(None, self.node.allowance.bytes_max).probe(group));
+            roadstead_env::rt::spawn(
+                self.charged(None, self.node.allowance.bytes_max).probe(group),
+            );
         }
     }
 

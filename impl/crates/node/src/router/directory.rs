@@ -2,8 +2,7 @@
 
 use super::Router;
 use parking_lot::{Mutex, MutexGuard};
-use roadstead_base::env::random;
-use roadstead_rt::time::Instant;
+use roadstead_env::{random, rt::time::Instant};
 use roadstead_shard::Hop;
 use roadstead_spec::{
     GroupId, NodeId,

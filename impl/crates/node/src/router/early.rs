@@ -5,7 +5,7 @@
 //! can be dropped meanwhile. A forwarded request is not.
 
 use roadstead_base::frame::{ConnId, Frame};
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 use roadstead_shard::Input;
 use roadstead_spec::{
     NodeId,

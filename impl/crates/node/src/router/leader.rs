@@ -22,7 +22,7 @@ impl Router {
         let peer = if let Some(condition) = self.node.condition(group) {
             condition.leader.filter(|_| condition.forwards)?
         } else {
-            let report = roadstead_rt::time::timeout(timeout, self.remote_member(group));
+            let report = roadstead_env::rt::time::timeout(timeout, self.remote_member(group));
             let summary = report.await.ok()??.summary;
             NodeId(summary.leader.filter(|_| !summary.is_pbft)?)
         };

@@ -27,7 +27,7 @@ use roadstead_base::{
     response::{Rejection, Response},
     restore::Message,
 };
-use roadstead_rt::retry::Retry;
+use roadstead_env::rt::retry::Retry;
 use roadstead_shard::{Condition, Operation, Trouble};
 use roadstead_spec::{
     GroupId,

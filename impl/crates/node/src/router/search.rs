@@ -10,7 +10,7 @@ use roadstead_base::{
     outcome::Outcome,
     response::{Rejection, Response},
 };
-use roadstead_rt::Wait;
+use roadstead_env::rt::Wait;
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::RelayKind};
 use std::collections::VecDeque;

@@ -8,8 +8,8 @@ use super::{
 };
 use crate::introductions::Introductions;
 use roadstead_base::response::{Rejection, Response};
+use roadstead_env::rt::time::Instant;
 use roadstead_net::port::{LinkState, PeerStatus, PortEvent};
-use roadstead_rt::time::Instant;
 use roadstead_shard::{Input, PeerCall};
 use roadstead_spec::{GroupId, NodeId, wire::Version};
 use std::{collections::BTreeMap, sync::Arc};
@@ -88,7 +88,7 @@ impl Server {
         if let Err(call) = self.streams.credit(&self.router, call) {
             let (router, response) =
                 (self.router.clone(), Response::Rejected(Rejection::NoSuchGroup));
-            roadstead_rt::spawn(async move { router.node.respond(call, response).await });
+            roadstead_env::rt::spawn(async move { router.node.respond(call, response).await });
         }
     }
 }

@@ -5,8 +5,7 @@ use super::{DIRECTORY, SetAsideHandler, copies::files};
 use crate::options::Data;
 use parking_lot::{Mutex, MutexGuard};
 use roadstead_api::types::Alarm;
-use roadstead_base::env::fs;
-use roadstead_rt::time::Instant;
+use roadstead_env::{fs, rt::time::Instant};
 use roadstead_spec::{GroupId, NodeId};
 use roadstead_store::format::sync_folder;
 use std::{

@@ -3,7 +3,7 @@
 use super::{Alarms, DIRECTORY};
 use crate::{options::Data, workers::threads::Background};
 use parking_lot::{Mutex, MutexGuard};
-use roadstead_base::env::fs;
+use roadstead_env::fs;
 use roadstead_spec::GroupId;
 use std::{
     collections::BTreeMap,

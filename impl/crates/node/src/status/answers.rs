@@ -10,7 +10,8 @@ use crate::{
 };
 use bytes::Bytes;
 use roadstead_api::types::Alarm;
-use roadstead_base::{env::batch_size, histogram::quantile};
+use roadstead_base::histogram::quantile;
+use roadstead_env::batch_size;
 use roadstead_net::{port::LinkState, tls::Expiry};
 use roadstead_spec::{
     GroupId, Index, NodeId,

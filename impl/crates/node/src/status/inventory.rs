@@ -1,8 +1,8 @@
 //! Reports this node and its replicas to the catalog's controller.
 
 use super::StatusView;
-use roadstead_base::env::clock::unix_time;
 use roadstead_cluster::catalog::{Cursor, Inventory};
+use roadstead_env::clock::unix_time;
 use roadstead_net::port::LinkState;
 use roadstead_spec::{
     GroupId,

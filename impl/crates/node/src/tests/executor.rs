@@ -1,6 +1,6 @@
 //! The executor that the event loop runs on.
 
-use roadstead_rt::{spawn_local, worker::Executor};
+use roadstead_env::rt::{spawn_local, worker::Executor};
 use std::{cell::Cell, rc::Rc, sync::mpsc, time::Duration};
 use tokio::sync::{Notify, oneshot};
 

@@ -2,7 +2,7 @@
 //! operation holds up only its own queue.
 
 use super::{Ended, Notice};
-use roadstead_base::env::{
+use roadstead_env::{
     Worker,
     channel::{Sender, TrySendError},
     worker::Joined,

@@ -10,6 +10,7 @@ use roadstead_base::{
     restore::Message,
 };
 use roadstead_config::Protocol;
+use roadstead_env::rt::time::{sleep, timeout};
 use roadstead_http::refusal::Refusal;
 use roadstead_kv as kv;
 use roadstead_kv::{
@@ -20,7 +21,6 @@ use roadstead_node::{
     Handle, NodeOptions, log_failed_login,
     router::{Scope, Target},
 };
-use roadstead_rt::time::{sleep, timeout};
 use roadstead_shard::Operation;
 use roadstead_spec::{
     GroupId,

@@ -149,11 +149,11 @@ mod tests {
         let corked = Corked::new(Vec::new());
         let mut socket = corked.clone();
         let connection = pin!(async {
-            roadstead_rt::task::yield_now().await;
+            roadstead_env::rt::task::yield_now().await;
             socket.write_all(b"data").await.unwrap();
             socket.flush().await.unwrap();
             assert_eq!(socket.lock().socket, b"");
-            roadstead_rt::task::yield_now().await;
+            roadstead_env::rt::task::yield_now().await;
             assert_eq!(socket.lock().socket, b"data");
         });
         corked.drive(connection, true).await.unwrap();
@@ -168,7 +168,7 @@ mod tests {
             let writes = Vec::from_iter(sizes.iter().zip(0u8..).map(|(size, it)| vec![it; *size]));
             let (expected, mut socket) = (writes.concat(), corked.clone());
             let connection = pin!(async {
-                roadstead_rt::task::yield_now().await;
+                roadstead_env::rt::task::yield_now().await;
                 for bytes in writes {
                     socket.write_all(&bytes).await.unwrap();
                     assert!(socket.lock().buffer.capacity() <= BUFFER_BYTES_MAX);
@@ -178,7 +178,7 @@ mod tests {
             let mut read = vec![0; expected.len()];
             tokio::select! {
                 biased;
-                () = roadstead_rt::time::sleep(Duration::from_secs(60)) => panic!("bytes are lost"),
+                () = roadstead_env::rt::time::sleep(Duration::from_secs(60)) => panic!("bytes are lost"),
                 Err(error) = corked.drive(connection, true) => panic!("{error}"),
                 count = far.read_exact(&mut read) => count.unwrap(),
             };

@@ -7,7 +7,7 @@
 //! work.
 
 use super::preface::Opening;
-use roadstead_rt::time::timeout;
+use roadstead_env::rt::time::timeout;
 use std::{future::pending, io, time::Duration};
 use tokio::{io::AsyncRead, sync::watch};
 

@@ -9,7 +9,7 @@
 use super::preface::FrameCounter;
 use hyper::rt::{Sleep, Timer};
 use parking_lot::{Mutex, MutexGuard};
-use roadstead_rt::time::{self, Instant};
+use roadstead_env::rt::time::{self, Instant};
 use std::{
     future::poll_fn,
     io::{self, IoSlice},

@@ -6,6 +6,6 @@ pub(super) struct LocalExecutor;
 
 impl<F: Future + 'static> hyper::rt::Executor<F> for LocalExecutor {
     fn execute(&self, future: F) {
-        roadstead_rt::spawn_local(future);
+        roadstead_env::rt::spawn_local(future);
     }
 }

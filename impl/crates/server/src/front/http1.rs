@@ -8,7 +8,7 @@ use super::{HEAD_BYTES_MAX, flow::Flow, glue::LocalExecutor};
 use hyper::rt::{Sleep, Timer};
 use hyper_util::server::conn::auto;
 use roadstead_base::settings::Timers;
-use roadstead_rt::time::{self, Instant};
+use roadstead_env::rt::time::{self, Instant};
 use std::{
     pin::Pin,
     sync::atomic::{AtomicBool, Ordering::Relaxed},

@@ -5,10 +5,12 @@
 //! share its socket and its TLS session, so they would gain little from several threads. A thread
 //! starts when a connection finds all others in use.
 
-use roadstead_base::env::worker::Joined;
+use roadstead_env::{
+    rt::{task::spawn_local, worker::Executor},
+    worker::Joined,
+};
 use roadstead_net::port::{HttpConnection, HttpHandler};
 use roadstead_node::Handle;
-use roadstead_rt::{task::spawn_local, worker::Executor};
 use std::{cell::RefCell, io, sync::Arc};
 use tokio::sync::mpsc;
 

@@ -4,7 +4,7 @@ use super::{filters::Filters, pool::Pool};
 use crate::host::Writer;
 use parking_lot::Mutex;
 use roadstead_base::flow::{Account, AtomicQuota};
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 use roadstead_services::contract::B256;
 use roadstead_spec::GroupId;
 use std::{

@@ -10,7 +10,7 @@ use super::{
 };
 use alloy_primitives::U128;
 use roadstead_base::{flow::Permit, keys};
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 use roadstead_services::contract::{Filter, rpc};
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;

@@ -6,7 +6,7 @@ use super::{
     session::{Json, Session},
 };
 use parking_lot::Mutex;
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 use roadstead_services::contract::{Filter, Refusal};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

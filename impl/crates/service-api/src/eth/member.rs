@@ -9,7 +9,7 @@ use roadstead_base::{
     call::Call,
     response::{NoAnswer, Rejection, Response},
 };
-use roadstead_rt::time::{Instant, sleep};
+use roadstead_env::rt::time::{Instant, sleep};
 use roadstead_services::contract::{Data, Refusal, calls, rpc};
 use roadstead_spec::{GroupId, Index, wire::body::Consistency};
 use serde::de::DeserializeOwned;

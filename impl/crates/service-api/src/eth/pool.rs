@@ -5,7 +5,7 @@ use alloy_consensus::{Transaction, TxEnvelope, transaction::Recovered};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use roadstead_base::flow::Permit;
-use roadstead_rt::time::{Instant, sleep, timeout};
+use roadstead_env::rt::time::{Instant, sleep, timeout};
 use roadstead_services::contract::{Address, B256, Data, Refusal, U256, calls, envelope, rpc};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -144,7 +144,7 @@ impl Session {
         let _memory = self.chain.memory.acquire(WAITING_BYTES + bytes.len()).map_err(|_| full())?;
         let waiting = Waiting { bytes, hash, fees, since: Instant::now(), _memory };
         if self.chain.pool.insert((sender, signed.nonce()), waiting)? {
-            roadstead_rt::spawn(drain(Arc::clone(&self.chain), self.member.clone()));
+            roadstead_env::rt::spawn(drain(Arc::clone(&self.chain), self.member.clone()));
         }
         Ok(hash)
     }

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::group::{ANSWERED, Group, Unserved, WAITING_BYTES};
 use roadstead_base::call::Call;
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 use roadstead_services::contract::{
     About, Refusal, calls,
     rpc::{self, Status},

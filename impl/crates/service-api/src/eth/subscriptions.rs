@@ -10,7 +10,7 @@ use crate::{
     group::parsed_bytes,
     host::{Closed, Socket},
 };
-use roadstead_rt::time::{Instant, sleep_until, timeout};
+use roadstead_env::rt::time::{Instant, sleep_until, timeout};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
 /// Subscriptions of one connection. ethers makes one for each event that it listens to.

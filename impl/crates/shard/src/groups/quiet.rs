@@ -2,7 +2,7 @@
 
 use super::Groups;
 use crate::{context::Context, member::Member, pace::LOOKS_MAX, quiet::Sleepers};
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use roadstead_spec::{
     NodeId,
     quiet::{Event, Message},

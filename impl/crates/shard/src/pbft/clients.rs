@@ -19,9 +19,8 @@ use crate::{
     signing::batch::{bundle, bytes_of, pack},
     tail::Tail,
 };
-use roadstead_base::{
-    answer::Answer, env::batch_size, outcome::Outcome, response::Rejection, restore, signing,
-};
+use roadstead_base::{answer::Answer, outcome::Outcome, response::Rejection, restore, signing};
+use roadstead_env::batch_size;
 use roadstead_spec::{
     EntryId, Index, NodeId,
     pbft::time::Duty,

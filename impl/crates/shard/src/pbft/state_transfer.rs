@@ -15,7 +15,7 @@ use crate::{
     transfers::{is_overdue, stream::PROBE},
 };
 use roadstead_applier::{Chunk, StateEpoch, TransferId, Work};
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use roadstead_spec::{
     EntryId, Index, NodeId,
     pbft::{Event, Paper, Position, View, catch_up::Rules},

@@ -8,7 +8,7 @@ use crate::{
     tail::Tail,
 };
 use roadstead_applier::StateEpoch;
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use roadstead_spec::Index;
 use roadstead_store::entry::Entry;
 

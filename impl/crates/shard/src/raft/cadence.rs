@@ -4,7 +4,7 @@
 //! only matters on a node that leads many awake groups, so other nodes are not affected.
 
 use crate::{context::Context, timers::Millis};
-use roadstead_base::env::batch_size;
+use roadstead_env::batch_size;
 use roadstead_store::prefix::Local;
 
 /// The mean gap between writes, in ticks, from which sleeping and waking cost less than heartbeats.

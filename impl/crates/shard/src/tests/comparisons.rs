@@ -10,10 +10,10 @@ use super::{
 };
 use roadstead_api::types::GroupState;
 use roadstead_base::{
-    engine::{Batch, Durability, Engine, Space},
     response::{Rejection, Response},
     settings::Limits,
 };
+use roadstead_env::engine::{Batch, Durability, Engine, Space};
 use roadstead_spec::{NodeId, wire::body::Consistency};
 use roadstead_store::prefix;
 

@@ -1,7 +1,7 @@
 //! Writes dump files: a node's last trace records before a failure.
 
 use parking_lot::Mutex;
-use roadstead_base::env::fs::{self, Replace};
+use roadstead_env::fs::{self, Replace};
 use roadstead_spec::{
     NodeId,
     trace::file::{DUMP_MAGIC, DumpHeader, Header, encode_frame},

@@ -1,6 +1,6 @@
 //! Appends to the trace file of one boot.
 
-use roadstead_base::env::fs::{self, File, Mode};
+use roadstead_env::fs::{self, File, Mode};
 use roadstead_spec::trace::file::{Header, MAGIC, encode_frame, file_name};
 use std::{
     io::{self, Write},

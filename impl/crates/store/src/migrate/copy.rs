@@ -9,10 +9,11 @@ use crate::{
     state_engine::{self, StateEngine},
 };
 use bytes::Bytes;
-use roadstead_base::{
+use roadstead_base::memory::Databases;
+use roadstead_env::{
+    self as env,
     engine::{Batch, Durability, Engine, EngineError, Read, Space},
-    env::{self, fs},
-    memory::Databases,
+    fs,
 };
 use std::{
     io, mem,

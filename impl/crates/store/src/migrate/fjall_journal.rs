@@ -27,7 +27,7 @@ use crate::{
     meta,
     witness::Mark,
 };
-use roadstead_base::env::fs::{self, Mode};
+use roadstead_env::fs::{self, Mode};
 use std::{
     io,
     path::{Path, PathBuf},

@@ -2,9 +2,9 @@
 
 use super::trees::Trees;
 use crate::{format::FormatError, state_engine::error};
-use roadstead_base::{
+use roadstead_env::{
     engine::{EngineError, Space},
-    env::fs,
+    fs,
 };
 use std::path::Path;
 

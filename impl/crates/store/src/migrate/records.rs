@@ -18,7 +18,7 @@ use crate::{
     registry::{self, Boots, GroupRecord, Met},
     witness::Mark,
 };
-use roadstead_base::engine::{Batch, Durability, Engine, Read};
+use roadstead_env::engine::{Batch, Durability, Engine, Read};
 use roadstead_spec::{NodeId, Term, raft::HardState, wire::Start};
 use std::sync::Arc;
 

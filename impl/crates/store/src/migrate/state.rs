@@ -19,9 +19,9 @@ use lsm_tree::{
     AbstractTree, AnyTree, Cache, Config, DescriptorTable, KvSeparationOptions, SeqNo,
     SequenceNumberCounter,
 };
-use roadstead_base::{
+use roadstead_env::{
     engine::{Change, Space},
-    env::fs,
+    fs,
 };
 use std::{io, path::Path, sync::Arc};
 

@@ -3,7 +3,7 @@
 use crate::state_engine::error;
 use bytes::Bytes;
 use lsm_tree::{AbstractTree, AnyTree, Guard, SeqNo};
-use roadstead_base::engine::{Batch, Durability, Engine, EngineError, Read, Space, Visit};
+use roadstead_env::engine::{Batch, Durability, Engine, EngineError, Read, Space, Visit};
 use std::{
     fmt, io,
     ops::Range,

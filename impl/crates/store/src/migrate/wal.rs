@@ -8,7 +8,7 @@
 //! Integers are little-endian.
 
 use bytes::{Buf, Bytes};
-use roadstead_base::engine::{Change, Space};
+use roadstead_env::engine::{Change, Space};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const DELETION: u32 = u32::MAX;

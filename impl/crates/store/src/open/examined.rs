@@ -12,7 +12,7 @@ use crate::{
     segments::{Flaw, LoadError, SegmentEngine},
     witness::{Mark, Witness},
 };
-use roadstead_base::engine::{Engine, Read};
+use roadstead_env::engine::{Engine, Read};
 use std::{io, path::Path, sync::Arc};
 
 /// A log database whose files have been read.

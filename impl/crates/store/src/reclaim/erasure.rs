@@ -5,9 +5,9 @@ use crate::{
     prefix::{self, Local},
     sweep::delete_all,
 };
-use roadstead_base::{
+use roadstead_env::{
+    Instant,
     engine::{Engine, EngineError},
-    env::Instant,
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

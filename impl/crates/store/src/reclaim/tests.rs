@@ -1,7 +1,7 @@
 use super::*;
 use crate::memory::MemoryEngine;
 use bytes::Bytes;
-use roadstead_base::engine::{Batch, Durability, Read, Space, Visit};
+use roadstead_env::engine::{Batch, Durability, Read, Space, Visit};
 use std::{
     ops::Range,
     sync::{

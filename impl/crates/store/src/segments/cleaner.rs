@@ -9,7 +9,7 @@ use super::{
     index::{Index, Key, Location, Usage},
     layout::Operation,
 };
-use roadstead_base::env::{
+use roadstead_env::{
     fs::{self, Mode},
     worker,
 };

@@ -2,7 +2,7 @@
 
 use super::index::Location;
 use parking_lot::Mutex;
-use roadstead_base::env::{
+use roadstead_env::{
     fs::{self, File, Mode},
     worker,
 };

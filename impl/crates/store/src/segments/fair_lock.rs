@@ -4,7 +4,7 @@
 //! switch away from a worker that waits.
 
 use parking_lot::{Mutex, MutexGuard};
-use roadstead_base::env::channel::{self, Sender};
+use roadstead_env::channel::{self, Sender};
 use std::{
     collections::VecDeque,
     ops::{Deref, DerefMut},

@@ -5,7 +5,7 @@ mod items;
 use self::items::Items;
 use super::layout::{FRAME_BYTES, HEADER_BYTES, ITEM_KEY_BYTES, Operation, PUT_BYTES};
 use bytes::Bytes;
-use roadstead_base::engine::Space;
+use roadstead_env::engine::Space;
 use std::{
     collections::{BTreeMap, VecDeque},
     ops::{ControlFlow, Range},

@@ -18,7 +18,7 @@
 //! pass for a frame.
 
 use bytes::{Buf, BufMut};
-use roadstead_base::engine::Space;
+use roadstead_env::engine::Space;
 use std::io;
 use xxhash_rust::xxh3::xxh3_64_with_seed as checksum;
 

@@ -6,7 +6,7 @@ use super::{
     layout::{FRAME_BYTES, Frame, Header, Position},
     writer::Writer,
 };
-use roadstead_base::env::fs::{self, Mode};
+use roadstead_env::fs::{self, Mode};
 use std::{
     io::{self, BufRead},
     ops::Range,

@@ -5,7 +5,7 @@ use super::{
     index::{Direction, Key},
 };
 use bytes::Bytes;
-use roadstead_base::engine::{EngineError, Read, Space, Visit};
+use roadstead_env::engine::{EngineError, Read, Space, Visit};
 use std::{
     io,
     ops::{ControlFlow, Range},

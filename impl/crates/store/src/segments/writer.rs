@@ -5,7 +5,7 @@ use super::{
     directory::{self, Directory, TEMPORARY},
     layout::{FRAME_BYTES, Frame, Header, Operation, Position},
 };
-use roadstead_base::env::{
+use roadstead_env::{
     fs::{self, File, Mode},
     random,
 };

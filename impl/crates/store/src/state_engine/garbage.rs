@@ -10,9 +10,10 @@ use super::{
     mover::{move_blobs, move_some},
     writer::Writer,
 };
-use roadstead_base::{
+use roadstead_env::{
+    Instant,
     engine::{Batch, Change},
-    env::{Instant, random},
+    random,
 };
 use std::time::Duration;
 
@@ -109,7 +110,7 @@ impl Default for Upkeep {
 }
 
 impl Upkeep {
-    /// See [`Engine::tidy`](roadstead_base::engine::Engine::tidy).
+    /// See [`Engine::tidy`](roadstead_env::engine::Engine::tidy).
     pub(super) fn tidy(&mut self, writer: &Writer, spare: u64) -> fjall::Result<Option<u64>> {
         let (written, before) = (self.count(writer), writer.bytes());
         let elapsed = std::mem::replace(&mut self.looked, Instant::now()).elapsed();
@@ -153,7 +154,7 @@ impl Upkeep {
         Ok(())
     }
 
-    /// See [`Engine::reclaim`](roadstead_base::engine::Engine::reclaim).
+    /// See [`Engine::reclaim`](roadstead_env::engine::Engine::reclaim).
     pub(super) fn reclaim(&mut self, writer: &Writer, spare: u64) -> fjall::Result<()> {
         self.count(writer);
         writer.sync().and_then(|()| writer.release())?;
@@ -173,7 +174,7 @@ impl Upkeep {
         Ok(())
     }
 
-    /// See [`Engine::erase`](roadstead_base::engine::Engine::erase).
+    /// See [`Engine::erase`](roadstead_env::engine::Engine::erase).
     pub(super) fn erase(&mut self, writer: &Writer, spare: u64) -> fjall::Result<bool> {
         // Earlier readers keep the deleted data, and those during the rewrite keep the replaced files.
         if !writer.outlast_readers()? {

@@ -4,7 +4,7 @@ use super::{RESERVED_KEY, check_space, error, files::Files};
 use bytes::Bytes;
 use fjall::{AbstractTree, Keyspace, Readable, Snapshot};
 use lsm_tree::Guard;
-use roadstead_base::engine::{Cursor, EngineError, Read, Space, Visit};
+use roadstead_env::engine::{Cursor, EngineError, Read, Space, Visit};
 use std::{ops::Range, path::PathBuf, sync::Arc};
 
 /// The database at one moment. While it exists, fjall keeps every later memtable and table.

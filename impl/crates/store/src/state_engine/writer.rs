@@ -8,10 +8,11 @@ use super::{
 };
 use fjall::{OwnedWriteBatch, PersistMode};
 use parking_lot::Mutex;
-use roadstead_base::{
+use roadstead_base::memory::SEALED_MEMTABLES_MAX;
+use roadstead_env::{
+    Instant,
     engine::{Batch, Change, Space},
-    env::{Instant, random, worker},
-    memory::SEALED_MEMTABLES_MAX,
+    random, worker,
 };
 use std::{
     sync::{

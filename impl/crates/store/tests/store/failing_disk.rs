@@ -3,8 +3,8 @@
 //! It also tracks what a power cut could still undo, and asserts that no step of a migration depends
 //! on that. fjall does not go through it, and a started node's state database is in memory.
 
-use roadstead_base::env::{
-    self, Instant, Simulator,
+use roadstead_env::{
+    self as env, Instant, Simulator,
     fs::{self, File, FileSystem, Kind, Mode, OpenFile},
 };
 use roadstead_store::{engine::Engine, memory::MemoryEngine};

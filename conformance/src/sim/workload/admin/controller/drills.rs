@@ -10,7 +10,7 @@ use crate::sim::{
         any_node, check, draw, with_cluster,
     },
 };
-use roadstead_rt::time::sleep;
+use roadstead_env::rt::time::sleep;
 use roadstead_spec::{NodeId, cluster::Request};
 use std::time::Duration;
 

@@ -11,7 +11,7 @@ use crate::sim::{
     },
 };
 use roadstead::api::types::{GroupState, GroupStatus, Role};
-use roadstead_rt::time::sleep;
+use roadstead_env::rt::time::sleep;
 use roadstead_spec::{GroupId, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},

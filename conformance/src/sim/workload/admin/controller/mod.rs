@@ -13,7 +13,7 @@ use crate::sim::{
 };
 use futures_util::future::{join, join_all};
 use roadstead::NodeOptions;
-use roadstead_rt::time::timeout;
+use roadstead_env::rt::time::timeout;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{FIRST_TENANT_GROUP, NewGroups, Request},

@@ -11,9 +11,8 @@ use crate::sim::{
 };
 use bytes::{Buf, Bytes};
 use roadstead_backup::{Export, Source, file::Writer};
-use roadstead_base::env::{Worker, fs};
+use roadstead_env::{Worker, fs, rt::time::timeout};
 use roadstead_proto::mvccpb::KeyValue;
-use roadstead_rt::time::timeout;
 use roadstead_spec::wire::body::Consistency;
 use std::{collections::BTreeMap, path::PathBuf};
 use tokio::sync::oneshot;

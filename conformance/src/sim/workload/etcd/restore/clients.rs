@@ -24,6 +24,7 @@ use crate::sim::{
 };
 use bytes::Bytes;
 use futures_util::{StreamExt, future::join4, stream};
+use roadstead_env::rt::time::timeout;
 use roadstead_proto::{
     etcdserverpb::{
         self as pb, compare::TargetUnion, kv_client::KvClient, request_op::Request,
@@ -31,7 +32,6 @@ use roadstead_proto::{
     },
     mvccpb::{Event, event::EventType},
 };
-use roadstead_rt::time::timeout;
 use roadstead_spec::NodeId;
 use tonic::Code;
 

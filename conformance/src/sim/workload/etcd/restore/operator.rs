@@ -21,7 +21,7 @@ use futures_util::future::{join_all, join3};
 use roadstead::GroupOptions;
 use roadstead_backup::{Fault, Plan, Restorable, RestoreOptions, Undo};
 use roadstead_base::restore::Progress;
-use roadstead_rt::time::timeout;
+use roadstead_env::rt::time::timeout;
 use std::{sync::Arc, time::Duration};
 
 const FIRST_COPY: i32 = 30;

@@ -14,8 +14,8 @@ use roadstead::{
 };
 use roadstead_backup::{Fault, Restorable, Target};
 use roadstead_base::restore::{Begin, Hash, Order, Progress, Status};
+use roadstead_env::rt::time::timeout;
 use roadstead_node::Restoring;
-use roadstead_rt::time::timeout;
 use roadstead_spec::NodeId;
 use roadstead_store::RegistryError;
 use std::{cell::Cell, time::Duration};
@@ -57,7 +57,7 @@ impl<'a> Members<'a> {
         let step = async move |handle| step(Restoring { handle, group, service }).await;
         if chance(6) {
             let (step, delay) = (step.clone(), draw(0..3000));
-            roadstead_rt::spawn_local(async move {
+            roadstead_env::rt::spawn_local(async move {
                 pause(delay).await;
                 on_node(node, step).await;
             });

@@ -10,7 +10,7 @@ use crate::sim::{
     },
 };
 use roadstead_api::tenants::TenantResponse;
-use roadstead_rt::time::timeout;
+use roadstead_env::rt::time::timeout;
 use roadstead_spec::{
     cluster::{Limit, TenantChange, TenantRequest, TenantSettings},
     tenant::TenantId,

@@ -29,7 +29,7 @@ use crate::sim::{
 };
 use futures_util::future::{join, join_all, join3};
 use roadstead::{GroupOptions, NodeOptions, api::types::Role};
-use roadstead_rt::time::timeout;
+use roadstead_env::rt::time::timeout;
 use roadstead_spec::{GroupId, NodeId, cluster::FIRST_TENANT_GROUP};
 use std::{cell::RefCell, rc::Rc, time::Duration};
 

@@ -19,7 +19,7 @@ use crate::sim::{
         think,
     },
 };
-use roadstead_rt::time::timeout;
+use roadstead_env::rt::time::timeout;
 
 impl Workload {
     pub(super) async fn run_strangers(&self) {

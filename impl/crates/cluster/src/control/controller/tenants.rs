@@ -7,7 +7,7 @@ use crate::control::{
     store,
 };
 use roadstead_api::types::{ErrorBody, ErrorCode};
-use roadstead_base::env::clock::unix_time;
+use roadstead_env::clock::unix_time;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{
@@ -158,7 +158,7 @@ impl TenantInputs for Inputs {
 
     fn genesis(&self, policy: &Policy) -> (String, u128) {
         let genesis = roadstead_kv::tenant::genesis(policy);
-        let salt = roadstead_store::salt(self.cluster, &genesis);
+        let salt = roadstead_base::genesis::salt(self.cluster, &genesis);
         (genesis, salt)
     }
 }

@@ -1,7 +1,7 @@
 //! Tells a client up to which revision its watches are complete.
 
 use super::{NO_WATCH, Over, Stream, Watch, header};
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 
 impl Stream {
     /// Serves progress requests once the watches have nothing to send. Each can take a round trip to

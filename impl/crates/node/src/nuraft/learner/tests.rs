@@ -8,7 +8,7 @@ use crate::{
 };
 use roadstead_applier::database::DatabaseError;
 use roadstead_config::HeaderPolicy;
-use roadstead_rt::time::Instant;
+use roadstead_env::rt::time::Instant;
 use roadstead_spec::{
     Index, NodeId,
     wire::{

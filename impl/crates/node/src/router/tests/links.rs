@@ -79,7 +79,7 @@ fn each_kind_of_link_decides_how_a_peer_is_reached() {
         );
         node.set_condition(1, Some(led_by(Some(2), None)));
         assert_eq!(node.internal().router().is_cut_off(id(1)), is_unreachable);
-        node.router.directory.lock().started = Some(roadstead_rt::time::Instant::now());
+        node.router.directory.lock().started = Some(roadstead_env::rt::time::Instant::now());
         for (millis, is_connecting) in [(1_999, is_unreachable), (1, is_half_open)] {
             clock.advance_ms(millis);
             assert_eq!(node.router.directory.lock().is_connecting(), is_connecting, "{link:?}");

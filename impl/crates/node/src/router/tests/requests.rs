@@ -141,7 +141,7 @@ fn a_probe_finds_a_member_that_reaches_the_leader() {
         let (target, write) = (Target::new(id(1), DEADLINE), Operation::Write("".into()));
         let detour =
             async |timeout| node.router.detour(&target, &write, &Retry::within(timeout)).await;
-        let (clock, begun) = (Clock::stop(), roadstead_rt::time::Instant::now());
+        let (clock, begun) = (Clock::stop(), roadstead_env::rt::time::Instant::now());
         for (millis, due) in [(0, 250), (249, 250), (1, 500)] {
             clock.advance_ms(millis);
             assert_eq!(detour(DEADLINE).await, None);

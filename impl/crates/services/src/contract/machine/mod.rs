@@ -23,12 +23,12 @@ use alloy_primitives::keccak256;
 use bytes::Bytes;
 use roadstead_base::{
     call::{self, Stop, decode, encode},
-    env::clock::unix_time,
     state_machine::{
         Command, Describes, Genesis, Predicate, StateMachine, StateMachineError, StateRead,
         StateWrite, Timed,
     },
 };
+use roadstead_env::clock::unix_time;
 use serde::Serialize;
 use std::time::Duration;
 

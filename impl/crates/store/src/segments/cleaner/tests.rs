@@ -7,9 +7,9 @@ use super::{
     *,
 };
 use crate::test_env::{ON_SYNC, SPACE};
-use roadstead_base::{
+use roadstead_env::{
+    Instant,
     engine::{Engine, Space},
-    env::Instant,
 };
 use std::sync::Arc;
 
@@ -196,7 +196,7 @@ fn erasure_leaves_no_deleted_value_in_segments_spares_or_recycled_files() {
     drop(view);
     assert!(engine.erase(u64::MAX).unwrap() && !has_secret());
     for key in [0, 1] {
-        let value = roadstead_base::engine::Read::get(&engine, Space::Meta, &[key]).unwrap();
+        let value = roadstead_env::engine::Read::get(&engine, Space::Meta, &[key]).unwrap();
         assert_eq!(value.unwrap(), vec![7; 100 - PUT_BYTES - 1]);
     }
 }

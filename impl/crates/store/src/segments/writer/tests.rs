@@ -6,7 +6,7 @@ use super::{
     },
     *,
 };
-use roadstead_base::engine::{Batch, Durability, Engine};
+use roadstead_env::engine::{Batch, Durability, Engine};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// What precedes the first operation of a segment.

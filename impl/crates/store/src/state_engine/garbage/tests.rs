@@ -7,7 +7,7 @@ use super::{
 };
 use crate::test_env::{self, SPACE, advance};
 use bytes::Bytes;
-use roadstead_base::engine::{Engine, Read, Space, cursor};
+use roadstead_env::engine::{Engine, Read, Space, cursor};
 use std::path::Path;
 use tempfile::TempDir;
 

@@ -1,8 +1,8 @@
 //! [Workers](Worker) whose results can be awaited.
 
 use super::{schedule, simulator};
+use crate::{Worker, channel};
 use futures_util::future::LocalBoxFuture;
-use roadstead_base::env::{Worker, channel};
 use std::{
     cell::Cell,
     io,

@@ -1,17 +1,20 @@
-//! The only way from a node to clocks, randomness, files and threads. The crate `roadstead-rt` adds
+//! The only way from a node to clocks, randomness, files and threads. The feature `rt` adds
 //! timers, tasks and sockets.
 //!
 //! Each call goes to the operating system, unless a [`Simulator`] is installed on the calling thread.
 //! The choice is made at run time, so a simulation runs the same compiled code as production.
-//! `impl/crates/clippy.toml` rejects calls that bypass this module.
+//! `impl/crates/clippy.toml` rejects calls that bypass this crate.
 
-#![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "this module wraps them")]
+#![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "this crate wraps them")]
 
 pub mod channel;
 pub mod clock;
 mod condvar;
+pub mod engine;
 pub mod fs;
 pub mod random;
+#[cfg(feature = "rt")]
+pub mod rt;
 mod signal;
 pub mod worker;
 
@@ -19,7 +22,7 @@ pub use clock::Instant;
 pub use condvar::Condvar;
 pub use worker::Worker;
 
-use crate::engine::Engine;
+use engine::Engine;
 use std::{cell::Cell, path::Path, sync::Arc, task::Waker, time::Duration};
 
 /// Stands in for the operating system. Each method refers to the worker that is running, and to

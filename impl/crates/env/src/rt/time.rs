@@ -10,7 +10,7 @@ use std::{
 };
 use tokio::task::coop::{Unconstrained, unconstrained};
 
-pub use roadstead_base::env::Instant;
+pub use crate::Instant;
 
 /// Longer waits are cut to this, so that their deadlines do not overflow.
 const FOREVER: Duration = Duration::from_secs(30 * 365 * 24 * 3600);

@@ -2,7 +2,7 @@
 //! after a short transfer, and dereference to a [`Socket`] for everything else.
 
 use super::Socket;
-use crate::simulator;
+use crate::rt::simulator;
 use std::{
     future::poll_fn,
     io::{self, IoSlice},

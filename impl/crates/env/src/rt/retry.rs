@@ -1,6 +1,6 @@
 //! The retry policy: exponential backoff within the caller's deadline.
 
-use crate::time::{Instant, sleep};
+use crate::rt::time::{Instant, sleep};
 use std::time::Duration;
 
 const PAUSE_MIN: Duration = Duration::from_millis(5);

@@ -3,7 +3,7 @@
 //! A caller with its own timeout drops the request's future, so the code that handles the request's
 //! timeout never runs. Without a [`Wait`], its next request would go to the same silent server.
 
-use crate::time::Instant;
+use crate::rt::time::Instant;
 use std::time::Duration;
 
 /// An earlier cancellation says nothing about the server.

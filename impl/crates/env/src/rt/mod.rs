@@ -1,10 +1,8 @@
-//! The asynchronous half of [`roadstead_base::env`]: the only way from a node to timers, tasks and
+//! The asynchronous half of this crate: the only way from a node to timers, tasks and
 //! sockets. Each call goes to tokio, unless a [`Simulator`] is installed on the calling thread.
 //!
 //! `tokio::sync` needs no runtime, and is used directly. So is `tokio::select!`, but always with
 //! `biased;`, because it otherwise draws from a generator that no seed controls.
-
-#![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "this crate wraps them")]
 
 pub mod retry;
 mod schedule;
@@ -18,12 +16,12 @@ pub mod worker;
 pub use task::{spawn, spawn_local};
 pub use wait::Wait;
 
+use crate::Instant;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
-use roadstead_base::env::{self, Instant};
 use std::{cell::Cell, io, net::SocketAddr, sync::Arc, task::Waker};
 
 /// Stands in for tokio's runtime. Each method refers to the worker that is running.
-pub trait Simulator: env::Simulator {
+pub trait Simulator: crate::Simulator {
     /// Runs the worker's tasks until `main` ends, and drops the others.
     fn block_on(&self, main: LocalBoxFuture<'static, ()>);
     /// Adds a task.
@@ -44,10 +42,10 @@ thread_local! {
     static SIMULATOR: Cell<Option<&'static dyn Simulator>> = const { Cell::new(None) };
 }
 
-/// Sends this thread's calls to a simulator, those of [`mod@env`] included, or to the system again.
+/// Sends this thread's calls to a simulator, those of [`crate::Simulator`] included, or to the system again.
 pub fn install(simulator: Option<&'static dyn Simulator>) {
     SIMULATOR.set(simulator);
-    env::install(simulator.map(|it| it as _));
+    crate::install(simulator.map(|it| it as _));
 }
 
 #[inline]

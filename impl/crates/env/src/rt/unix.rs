@@ -3,7 +3,7 @@
 //! A connected stream socket takes the same system calls in either address family, so connections
 //! are returned as [`TcpStream`]s, which expose no addresses.
 
-use crate::tcp::{Listener, TcpListener, TcpStream};
+use crate::rt::tcp::{Listener, TcpListener, TcpStream};
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::{
     fs,

@@ -23,7 +23,7 @@ pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) 
     }
 }
 
-/// Starts a task on this [executor](crate::worker::Executor).
+/// Starts a task on this [executor](crate::rt::worker::Executor).
 pub fn spawn_local<T: 'static>(task: impl Future<Output = T> + 'static) -> JoinHandle<T> {
     match simulator() {
         None => JoinHandle(Either::Left(tokio::task::spawn_local(task))),
