@@ -104,6 +104,8 @@ pub async fn open_probed(
     let dumps = dumps(&options, &header);
     let trace = begin_trace(&options, &header)?;
     let duplicates = crate::duplicates::Settings::open(&options.data, store.registry.groups());
+    // A node that has lost its copy must not take the cluster for one without a catalog, which is open.
+    options.catalog.exists |= store.registry.has_catalog();
     let catalog = Arc::new(open_catalog(&options));
     let founded = || catalog.founders().map(configured_catalog);
     let planned = plan::plan_groups(&options, founded(), &mut store.registry)?;
@@ -261,6 +263,7 @@ pub async fn open_probed(
         let change = if is_new { change.of_new_group() } else { change };
         node.group_handler().create(record, change, None, is_new);
     }
+    node.record_catalog();
     node.wait_until_open(&mut internal).await?;
     node.start(internal, port_inboxes, commands);
     let due = Arc::clone(&node.census.due);

@@ -84,6 +84,10 @@ fn watermarks_key() -> Bytes {
     prefix::NODE.key(b"watermarks")
 }
 
+fn catalog_key() -> Bytes {
+    prefix::NODE.key(b"catalog")
+}
+
 fn last_local_key() -> Bytes {
     prefix::NODE.key(b"last-local")
 }
@@ -252,6 +256,7 @@ pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), Recor
             put(batch, tombstone_key(record.group, *old), &Ended::Superseded)?;
             put(batch, record_key(record.local), record)
         }
+        Change::HasCatalog => put(batch, catalog_key(), &true),
         Change::Addresses(addresses) => put(batch, addresses_key(), addresses),
         Change::Peer { node, met } => put(batch, peer_key(*node), met),
         Change::Forgot { lives: boots, .. } => put_boots(batch, boots),
@@ -321,6 +326,9 @@ pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored)
             .unwrap_or_default(),
         // Releases before 0.4 neither write nor read this record.
         watermarks: find(read, &watermarks_key(), || "the record of watermarks".to_owned())?
+            .unwrap_or_default(),
+        // Releases before 0.5 neither write nor read this record.
+        has_catalog: find(read, &catalog_key(), || "the record of the catalog".to_owned())?
             .unwrap_or_default(),
         ..Stored::default()
     };
@@ -422,6 +430,7 @@ mod tests {
             ["\x01identity", "\x01mark", "\x01lives", "\x01addresses", "\x01last-local"]
         );
         assert_eq!(watermarks_key(), "\x01watermarks");
+        assert_eq!(catalog_key(), "\x01catalog");
         assert_eq!(members_key(Local(2)), "\x07\0\0\0\x02members");
     }
 }

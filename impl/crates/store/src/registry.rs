@@ -167,6 +167,8 @@ pub enum Change {
         /// The group as it goes on.
         record: GroupRecord,
     },
+    /// The node has a copy of the catalog, which is kept outside the log.
+    HasCatalog,
     /// All addresses that were set at run time.
     Addresses(BTreeMap<NodeId, Address>),
     /// The group's term, vote and log go, and it begins anew under other keys: as a member that has
@@ -350,6 +352,7 @@ pub struct Registry {
     signers: BTreeMap<GroupId, Vec<NodeId>>,
     unerased: BTreeMap<Local, GroupId>,
     approved_purges: BTreeMap<GroupId, u64>,
+    has_catalog: bool,
 }
 
 impl Registry {
@@ -371,6 +374,7 @@ impl Registry {
             signers: BTreeMap::new(),
             unerased: stored.unerased,
             approved_purges: stored.approved_purges,
+            has_catalog: stored.has_catalog,
         })
     }
 
@@ -518,6 +522,16 @@ impl Registry {
         &self.boots
     }
 
+    /// Whether the node has ever had a copy of the catalog.
+    pub const fn has_catalog(&self) -> bool {
+        self.has_catalog
+    }
+
+    /// Records that it has one; `Some` change the first time.
+    pub fn plan_catalog(&mut self) -> Option<Change> {
+        (!std::mem::replace(&mut self.has_catalog, true)).then_some(Change::HasCatalog)
+    }
+
     /// What is remembered of a peer.
     pub fn peer(&self, node: NodeId) -> Option<Met> {
         self.peers.get(&node).copied()
@@ -543,6 +557,7 @@ pub(crate) struct Stored {
     pub(crate) last_local: u32,
     pub(crate) unerased: BTreeMap<Local, GroupId>,
     pub(crate) approved_purges: BTreeMap<GroupId, u64>,
+    pub(crate) has_catalog: bool,
     pub(crate) watermarks: roadstead_spec::watermark::Record,
 }
 
@@ -565,6 +580,7 @@ impl Change {
             Self::Peer { .. }
             | Self::Forgot { .. }
             | Self::Seat { .. }
+            | Self::HasCatalog
             | Self::Addresses(_)
             | Self::Erased(_)
             | Self::ApprovePurge { .. } => Local::NODE,

@@ -291,6 +291,7 @@ impl Rounds {
             }
             Change::Peer { .. }
             | Change::Seat { .. }
+            | Change::HasCatalog
             | Change::Addresses(_)
             | Change::Erased(_)
             | Change::ApprovePurge { .. } => {}

@@ -13,6 +13,7 @@ impl EventLoop {
             ClusterCommand::Inventory(since, reply) => {
                 // A poll follows each change of the catalog.
                 self.port.set_version(catalog.version());
+                self.record_catalog();
                 self.follow_purges();
                 let _ = reply.send(Box::new(self.status_view().inventory(since)));
             }
@@ -33,6 +34,15 @@ impl EventLoop {
                 self.peer_handler().add_peers(&catalog, &returned)
             }
             ClusterCommand::Forget(node) => self.peer_handler().forget(&catalog, node),
+        }
+    }
+
+    /// Notes in the log that this node has a copy of the catalog, because the copy's file can be lost.
+    pub(crate) fn record_catalog(&mut self) {
+        if self.catalog.read(|_| ()).is_some()
+            && let Some(change) = self.registry.plan_catalog()
+        {
+            self.workers.submit_change(change);
         }
     }
 

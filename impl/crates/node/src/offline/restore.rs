@@ -169,6 +169,7 @@ impl Builder<'_> {
             self.install(placed, &replay)?;
         }
         // Access control needs it from the first request on.
+        self.writes.extend(self.store.registry.plan_catalog().map(registry_write));
         write_copy(self.dir, catalog).map_err(Error::disk)
     }
 

@@ -5,11 +5,13 @@ use crate::{cluster::open_catalog, command::ClusterCommand};
 use roadstead_api::{catalog::Head, types::ErrorCode};
 use roadstead_cluster::catalog::{Cursor, Inventory, LocalCopy};
 use roadstead_spec::{
+    access::{Caller, Denial},
     cluster::{
         CATALOG, FIRST_TENANT_GROUP, Operator, Record, Request, TenantChange, TenantRequest,
         TenantSettings,
     },
     tenant::{TENANT, TenantId},
+    version::Release,
 };
 use serde_json::{Value, from_value, json};
 
@@ -180,6 +182,30 @@ fn the_copy_outlasts_the_catalog_and_a_restart() {
     run(async {
         let node = start(on_disk(dir.path(), &[])).await;
         assert_eq!(node.internal().with_catalog(|it| it.intent.operators().len()), Some(1));
+    });
+}
+
+#[test]
+fn a_node_that_has_lost_its_copy_stays_closed() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = || on_disk(dir.path(), &[raft(1, "kv", &[1])]);
+    let admits = |node: &Handle| node.internal().may_use(Some(id(1)), || Caller::ANONYMOUS);
+    run(async {
+        let node = start(options()).await;
+        assert_eq!(admits(&node), Ok(()));
+        node.adopt_cluster("test", false).await.unwrap();
+        until(async || node.catalog().version() == Release::CURRENT).await;
+        let close = Request::Close { operators: vec!["ops".into()] };
+        let head = node.change_cluster("test", close).await.unwrap().head;
+        until(async || LocalCopy::open(dir.path()).head() >= head).await;
+        reply(&node, &json!({"poll": {"since": Cursor::default()}})).await;
+        // Like most nodes of a large cluster, it has no replica to read the catalog from.
+        node.remove_group(head.lineage.group).await.unwrap();
+        node.shutdown(DEADLINE).await;
+    });
+    std::fs::remove_file(dir.path().join("catalog")).unwrap();
+    run(async {
+        assert_eq!(admits(&start(options()).await), Err(Denial::NoCatalog));
     });
 }
 
