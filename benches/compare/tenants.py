@@ -77,15 +77,15 @@ def wait_for(port: int, credentials: Path, path: str) -> None:
 
 
 class Cluster:
-    """Three Roadstead nodes."""
+    """Roadstead nodes with TLS."""
 
-    def __init__(self, stack: ExitStack, name: str, settings: str = "", first_port: int = PORTS[0]) -> None:
-        self.directory, self.ports = DATA / name, range(first_port, first_port + 3)
+    def __init__(self, stack: ExitStack, name: str, settings: str = "", first_port: int = PORTS[0], size: int = 3) -> None:
+        self.directory, self.ports = DATA / name, range(first_port, first_port + size)
         self.directory.mkdir()
         self.tls = self.directory / "cluster/tls"
         self.endpoints = ",".join(f"127.0.0.1:{port}" for port in self.ports)
         self.run(f"cluster init --tls --nodes {self.endpoints}")
-        nodes = [self.directory / f"cluster/n{node}" for node in (1, 2, 3)]
+        nodes = [self.directory / f"cluster/n{node}" for node in range(1, size + 1)]
         for config in (it / "node.toml" for it in nodes):
             config.write_text(f"{settings}\n{config.read_text()}")
         self.nodes = nodes

@@ -4,4 +4,5 @@
 //! `docs/performance.md` has the figures and the commands.
 
 pub mod clock;
+pub mod etcd;
 pub mod members;

@@ -4,23 +4,17 @@ mod noisy;
 mod quiet;
 
 use clap::{Parser, ValueEnum};
-use roadstead::tls::ClientTls;
-use roadstead_command::connector::Connector;
+use roadstead_benches::etcd::{Outcome, Target, of_key, range, txn};
 use roadstead_proto::etcdserverpb::{
     self as pb, watch_client::WatchClient, watch_request::RequestUnion,
 };
-use std::{collections::BTreeMap, io, path::Path, sync::Mutex, time::Duration};
+use std::{collections::BTreeMap, io, sync::Mutex};
 use tokio::{sync::RwLock, task::JoinSet};
 use tonic::{
     Streaming,
-    codegen::{
-        StdError,
-        tokio_stream::{self, StreamExt},
-    },
+    codegen::tokio_stream::{self, StreamExt},
     transport::Channel,
 };
-
-type Outcome<T = ()> = Result<T, StdError>;
 
 /// Print "ready", run a load until standard input is closed, and print the results as JSON
 #[derive(Debug, Parser)]
@@ -73,7 +67,7 @@ static IN_FLIGHT: RwLock<()> = RwLock::const_new(());
 async fn main() -> Outcome {
     let (Arguments { load, targets }, mut tasks) = (Arguments::parse(), JoinSet::new());
     for (number, target) in targets.iter().enumerate() {
-        let (channel, tasks) = (connect(target).await?, &mut tasks);
+        let (channel, tasks) = (Target::new(target)?.connect().await?, &mut tasks);
         let phase = number as f64 / targets.len() as f64;
         match load {
             Load::Light => quiet::light(tasks, channel, phase).await?,
@@ -122,15 +116,6 @@ where
     (0..clients).for_each(|number| _ = tasks.spawn(client(number)));
 }
 
-async fn connect(target: &str) -> Outcome<Channel> {
-    let (address, directory) = target.split_once('=').ok_or("a target is HOST:PORT=DIR")?;
-    let [ca, cert, key] =
-        ["ca.pem", "client.pem", "client-key.pem"].map(|it| Path::new(directory).join(it));
-    let tls = ClientTls::load(&ca, Some((&cert, &key)))?;
-    let connector = Connector::http2(Duration::from_secs(10), Some(tls));
-    Ok(Channel::from_shared(format!("http://{address}"))?.connect_with_connector(connector).await?)
-}
-
 fn count(kind: &'static str, amount: usize) {
     *COUNTS.lock().unwrap().entry(kind).or_default() += amount;
 }
@@ -141,20 +126,6 @@ fn put(key: &str, bytes: usize) -> pb::PutRequest {
         value: vec![b'v'; bytes].into(),
         ..Default::default()
     }
-}
-
-fn range(key: &str, end: &str) -> pb::RangeRequest {
-    let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
-    pb::RangeRequest { key, range_end, ..Default::default() }
-}
-
-fn txn(operations: impl IntoIterator<Item = pb::request_op::Request>) -> pb::TxnRequest {
-    let success = operations.into_iter().map(|it| pb::RequestOp { request: Some(it) }).collect();
-    pb::TxnRequest { success, ..Default::default() }
-}
-
-fn of_key(key: &str) -> pb::WatchCreateRequest {
-    pb::WatchCreateRequest { key: key.to_owned().into(), ..Default::default() }
 }
 
 /// Creates a watch on a stream of its own.
