@@ -140,7 +140,7 @@ fn a_follower_that_stalls_costs_no_memory() {
         })
     });
     unharmed(before, latency(&load, &probe, PROBES));
-    // Beside a busy group large writes get a tenth of the time.
+    // Large writes pause for a busy group.
     load.stop();
     writers.into_iter().for_each(|writer| troubles.block_on(writer).unwrap());
     eprintln!(

@@ -39,7 +39,8 @@ pub(crate) struct Shared {
     pub(crate) lease: Cell<i64>,
     pub(crate) revision: Cell<i64>,
     pub(crate) token: RefCell<Option<AsciiMetadataValue>>,
-    pub(crate) renewals: Cell<Option<Duplex<pb::LeaseKeepAliveRequest, pb::LeaseKeepAliveResponse>>>,
+    pub(crate) renewals:
+        Cell<Option<Duplex<pb::LeaseKeepAliveRequest, pb::LeaseKeepAliveResponse>>>,
     pub(crate) watches: Cell<Option<Duplex<pb::WatchRequest, pb::WatchResponse>>>,
 }
 

@@ -76,7 +76,8 @@ pub(crate) fn leases() -> Vec<Row> {
             expect(found.into_inner().granted_ttl, TTL_SECONDS)
         })),
         with_lease(Row::new("lease: list", async |c| {
-            let found = LeaseClient::new(c.channel()).lease_leases(pb::LeaseLeasesRequest {}).await?;
+            let found =
+                LeaseClient::new(c.channel()).lease_leases(pb::LeaseLeasesRequest {}).await?;
             expect(found.into_inner().leases.len(), 1)
         })),
     ]

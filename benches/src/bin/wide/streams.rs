@@ -20,7 +20,8 @@ pub(crate) fn watches() -> Vec<Row> {
     vec![
         Row::new("watch: open a stream", async |c| open(&c, of_key("small"), 1).await.map(drop)),
         on_stream("watch: create and cancel", 1, async |_, stream| {
-            let watch_id = ask(stream, RequestUnion::CreateRequest(of_key("small"))).await?.watch_id;
+            let watch_id =
+                ask(stream, RequestUnion::CreateRequest(of_key("small"))).await?.watch_id;
             let cancel = RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id });
             expect(ask(stream, cancel).await?.canceled, true)
         }),

@@ -284,13 +284,17 @@ impl EventLoop {
                 shard.set_has_calls(calls.are_under_way());
             }
             port.bulk_room(|peer, bytes| shard.set_bulk_room(peer, bytes));
+            if port.is_uploading() {
+                shard.note_upload(now);
+            }
             shard.set_wall_clock(now, wall_clock());
             if let Some(probe) = probe {
                 probe.before_turn(View { shard, registry }, &mut self.inbox, &mut backlog);
             }
             let mut outputs = shard.turn(now, backlog, &mut self.inbox);
             probe.iter().for_each(|it| it.after_turn(View { shard, registry }, &mut outputs));
-            port.set_busy(shard.reports().busy_groups());
+            let resume = Duration::from_millis(shard.reports().large_writes_resume().0);
+            port.pace_uploads(shard.reports().busy_groups(), self.started + resume);
             self.condition_handler().publish_conditions(now);
             outputs
                 .applied

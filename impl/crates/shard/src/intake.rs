@@ -11,7 +11,7 @@ use crate::{
     context::{Context, Quotas, Requests},
     growth::{Charges, Estimator},
     io::{Operation, Outputs, ReplyTo, Request},
-    large::LargeWrites,
+    large::{Delay, LargeWrites},
     meter::Meter,
     outage::{Outage, RENEWALS_ROOM},
     pending::{PendingQuery, PendingReads},
@@ -51,6 +51,7 @@ pub(crate) struct Intake {
     pub(crate) arrived: Vec<Request>,
     /// Large writes that wait for [`Self::admit_large`].
     large: VecDeque<Request>,
+    pub(crate) delay: Delay,
     /// Bytes of all writes without an outcome, including those that the protocol has taken.
     write_bytes: usize,
     pub(crate) reads: PendingReads,
@@ -84,6 +85,7 @@ impl Intake {
             rewrites: Charges::default(),
             arrived,
             large,
+            delay: Delay::default(),
             write_bytes: 0,
             reads,
             floor,
@@ -284,6 +286,7 @@ impl Intake {
         let key = (request.reply, request.bytes());
         self.rewrites.add(&mut ctx.quotas.growth.admitted, &self.estimator, key, rewrites);
         if LargeWrites::is_large(request.bytes()) {
+            self.delay.note_large(ctx.now);
             self.large.push_back(request);
             ctx.quotas.large.wait(self.key.local);
         } else {
@@ -320,7 +323,7 @@ impl Intake {
         }
     }
 
-    /// Moves large writes to [`Self::arrived`], as far as the group's share of the time reaches.
+    /// Moves large writes to [`Self::arrived`], as far as other groups allow.
     pub(crate) fn admit_large(&mut self, now: Millis, quotas: &mut Quotas) {
         quotas.large.admit_due(now, self.key.local, &mut self.large, &mut self.arrived);
     }
@@ -335,6 +338,7 @@ impl Intake {
             ready.iter().map(|query| query.since),
         );
         for query in ready.drain(..) {
+            ctx.quotas.large.note_wait(ctx.now, query.since, &mut self.delay);
             ctx.run_query(self.key, query);
         }
         self.reads.reuse(ready);
@@ -353,6 +357,7 @@ impl Intake {
         ctx.reports.latencies.writes.record(ctx.lasted(since));
         self.written.record(ctx.now, ctx.lasted(since));
         self.finish(ctx, reply, bytes, outcome);
+        ctx.quotas.large.note_wait(ctx.now, since, &mut self.delay);
     }
 
     /// Answers a write of `bytes` whose outcome this node cannot learn.
@@ -368,7 +373,10 @@ impl Intake {
 
     fn finish(&mut self, ctx: &mut Context, reply: ReplyTo, bytes: usize, outcome: Outcome) {
         self.release(&mut ctx.quotas, reply, bytes);
-        ctx.quotas.large.end(ctx.now, bytes);
+        if LargeWrites::is_large(bytes) {
+            self.delay.note_large(ctx.now);
+            ctx.quotas.large.end(ctx.now, bytes);
+        }
         ctx.reply(self.group, reply, outcome);
     }
 

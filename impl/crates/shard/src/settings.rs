@@ -11,6 +11,11 @@ use roadstead_store::{prefix::Local, space::Room};
 use std::{collections::BTreeMap, num::NonZero};
 
 impl Shard {
+    /// The port is reading a large request.
+    pub const fn note_upload(&mut self, now: Millis) {
+        self.ctx.quotas.large.note_upload(now);
+    }
+
     /// So many bytes of bulk data go to this peer with the next turn; the rest waits in the log.
     /// Without this call it is not bounded.
     pub fn set_bulk_room(&mut self, peer: NodeId, bytes: usize) {

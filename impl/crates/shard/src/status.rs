@@ -219,6 +219,11 @@ impl<'a> Reporter<'a> {
         !self.ctx.net.links.is_empty()
     }
 
+    /// Until when large writes pause, because they have delayed other groups.
+    pub const fn large_writes_resume(self) -> crate::Millis {
+        self.ctx.quotas.large.pause_ends()
+    }
+
     /// The last two groups that had something to do, if that is not long ago.
     pub fn busy_groups(self) -> [Option<GroupId>; 2] {
         let group = |local| Some(self.groups.slot_at(local)?.record.group);

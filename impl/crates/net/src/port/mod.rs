@@ -273,9 +273,14 @@ impl Port {
     }
 
     /// The last two groups that had something to do, if that is not long ago. Beside them, large
-    /// requests for other groups are read in turns.
-    pub fn set_busy(&self, groups: [Option<GroupId>; 2]) {
-        self.inner.uploads.set_busy(groups);
+    /// requests for other groups are read one at a time, and not before `resume`.
+    pub fn pace_uploads(&self, busy: [Option<GroupId>; 2], resume: roadstead_env::Instant) {
+        self.inner.uploads.pace(busy, resume);
+    }
+
+    /// Whether a large request is being read, or was since the last call.
+    pub fn is_uploading(&self) -> bool {
+        self.inner.uploads.take_activity()
     }
 
     /// Adds a peer and dials it, or replaces its address: then its links are closed and negotiated

@@ -1,12 +1,11 @@
-//! Admission of large requests, by a [`DutyCycle`], so that they do not fill the node's link.
+//! Admission of large requests, so that they do not fill the node's link.
 //!
 //! What is not read is not sent: TCP applies backpressure. While many uploads are open and another
-//! group is busy, one upload is read, and a pause follows.
+//! group is busy, one upload is read at a time, and none during the shard's pauses for large writes.
 //!
 //! Groups are served round robin, and of each the newest upload first. Under overload the oldest is
 //! one whose client is about to give up (Maurer, "Fail at Scale", 2015: adaptive LIFO).
 
-use roadstead_base::flow::DutyCycle;
 use roadstead_env::rt::time::{Instant, timeout_at};
 use roadstead_spec::GroupId;
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
@@ -15,10 +14,10 @@ use tokio::sync::Notify;
 /// A request is an upload if so many of its bytes are still to come. Less than that fits into the
 /// buffers of the socket, whether it is read or not.
 pub(crate) const UPLOAD_BYTES_MIN: usize = 256 << 10;
-/// The duty cycle applies once so many bytes are being read.
+/// Uploads take turns once so many bytes are being read.
 const OPEN_BYTES_MAX: usize = 4 << 20;
-/// An upload and its pause last so long at most: a client that stalls does not stop the others.
-const PERIOD_MAX: Duration = Duration::from_secs(2);
+/// An upload's turn lasts so long at most: a client that stalls does not stop the others.
+const TURN_MAX: Duration = Duration::from_secs(2);
 
 /// The uploads of all clients of a port.
 #[derive(Debug, Default)]
@@ -30,13 +29,16 @@ type Name = (GroupId, u64);
 #[derive(Debug, Default)]
 struct State {
     busy: [Option<GroupId>; 2],
+    resume: Option<Instant>,
+    /// An upload has ended since the event loop last asked.
+    has_ended: bool,
     /// Bytes of the uploads that are being read.
     open_bytes: usize,
     /// At most one per connection.
     waiting: BTreeMap<Name, Rc<Notify>>,
     numbers: u64,
-    /// The upload that the duty cycle admitted last.
-    last: Option<(Name, DutyCycle<Instant>)>,
+    /// The upload that had the last turn, and when that ends.
+    last: Option<(Name, Instant)>,
 }
 
 /// An upload waits or is being read until this is dropped.
@@ -50,8 +52,14 @@ pub(crate) struct Upload<'a> {
 
 impl Uploads {
     /// These groups have something to do. Two are enough to know of any group whether another has.
-    pub(crate) fn set_busy(&self, groups: [Option<GroupId>; 2]) {
-        self.0.borrow_mut().busy = groups;
+    pub(crate) fn pace(&self, busy: [Option<GroupId>; 2], resume: Instant) {
+        let mut state = self.0.borrow_mut();
+        (state.busy, state.resume) = (busy, Some(resume));
+    }
+
+    pub(crate) fn take_activity(&self) -> bool {
+        let mut state = self.0.borrow_mut();
+        std::mem::take(&mut state.has_ended) || state.open_bytes > 0
     }
 
     /// Waits until so many bytes for this group may be read.
@@ -85,10 +93,11 @@ impl State {
             if self.next().is_some_and(|(next, _)| *next != name) {
                 return Err(None);
             }
-            if let Some((_, cycle)) = self.last.filter(|(_, cycle)| now < cycle.next_burst()) {
-                return Err(Some(cycle.next_burst()));
+            let due = self.last.map(|(_, ends)| ends).max(self.resume);
+            if due > Some(now) {
+                return Err(due);
             }
-            self.last = Some((name, DutyCycle::begin(now, PERIOD_MAX)));
+            self.last = Some((name, now + TURN_MAX));
         }
         self.open_bytes += bytes;
         self.leave(name);
@@ -97,8 +106,9 @@ impl State {
 
     fn end(&mut self, now: Instant, name: Name, bytes: usize) {
         self.open_bytes -= bytes;
-        if let Some((_, cycle)) = self.last.as_mut().filter(|(last, _)| *last == name) {
-            cycle.end(now);
+        self.has_ended |= bytes > 0;
+        if let Some((_, ends)) = self.last.as_mut().filter(|(last, _)| *last == name) {
+            *ends = now;
         }
         self.leave(name);
     }
@@ -154,6 +164,7 @@ mod tests {
         (1..=4).for_each(|number| state.end(start, (FLOOD, number), BYTES));
         state.end(start + took, (FLOOD, 5), BYTES);
         let over = start + 10 * took;
+        state.resume = Some(over);
         assert_eq!(state.begin(start + took, (FLOOD, 10), BYTES), Err(Some(over)));
         assert_eq!(state.begin(over, (FLOOD, 6), BYTES), Err(None));
         assert_eq!(state.begin(over, (FLOOD, 10), BYTES), Ok(()));
@@ -167,7 +178,7 @@ mod tests {
             let (mut state, _) = ten_uploads(start, other);
             let (name, _) = state.enter(other.unwrap());
             state.enter(FLOOD);
-            assert_eq!(state.begin(start + PERIOD_MAX, name, BYTES), Ok(()));
+            assert_eq!(state.begin(start + TURN_MAX, name, BYTES), Ok(()));
         }
     }
 }

@@ -276,7 +276,8 @@ fn large_requests_that_get_no_turn_are_closed() {
         let mut options = options(1);
         options.timers.read = Duration::from_secs(3);
         let mut node = Node::start(options);
-        node.port.set_busy([roadstead_spec::GroupId::new(2), None]);
+        node.port
+            .pace_uploads([roadstead_spec::GroupId::new(2), None], roadstead_env::Instant::now());
         let (large, mut hands) = (request(1, &vec![7; 1 << 20]), Vec::new());
         for _ in 0..10 {
             hands.push(Hand::client(node.address()).await);

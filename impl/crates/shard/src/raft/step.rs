@@ -2,7 +2,7 @@
 //! interpreter of Raft's effects.
 
 use super::{Replica, legacy, log::submit, proposals::abandon, slow_leader::SlowLeader};
-use crate::{context::Context, io::Request};
+use crate::{context::Context, io::Request, large::LargeWrites};
 use bytes::Bytes;
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
@@ -76,6 +76,10 @@ impl Replica {
         self.commit_notice.after_step(ctx, &self.core, beats, has_appended);
         self.slow_leader.after_step(ctx, &self.core, has_appended);
         self.execute(ctx, actions, payloads);
+        let (state, delay) = (&self.core.state, &mut self.intake.delay);
+        if !led && let Some(since) = delay.follow(ctx.now, state.commit, state.log.last()) {
+            ctx.quotas.large.note_wait(ctx.now, since, delay);
+        }
         if let Some(peer) = answered {
             ctx.net.counted.insert(peer);
             self.sender().pump(ctx, peer);
@@ -284,6 +288,9 @@ impl Replica {
         };
         if append.origin != Origin::Noop {
             ctx.quotas.large.note_busy(ctx.now, self.core.key.local);
+        }
+        if entries.iter().any(|it| LargeWrites::is_large(it.payload.len())) {
+            self.intake.delay.note_large(ctx.now);
         }
         self.log.append(&mut ctx.quotas, &mut ctx.space, first, &entries);
         entry::attach(first, &mut entries, detached);
