@@ -1,8 +1,8 @@
 //! What travels over the port: frames of both header versions, their bodies, and the negotiation
 //! that chooses between them.
 //!
-//! Pure code over byte slices. `docs/reference/wire.md` is the same in prose, for somebody who writes another
-//! implementation.
+//! Pure code over byte slices. `docs/reference/wire.md` describes the frames and the clients' bodies.
+//! The bodies between nodes are defined only here.
 //!
 //! - [`sniff()`]: what a connection carries, by its first byte.
 //! - [`negotiation`]: [`Dialer`] and [`Acceptor`], which settle the version and the identity of
