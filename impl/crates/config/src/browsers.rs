@@ -1,7 +1,10 @@
 //! `[listen] allowed_origins` and `allowed_hosts`: the browser origins that a node accepts requests
 //! from, and the host names that it answers to.
 
-use crate::{schema::Listen, values::not_allowed};
+use crate::{
+    schema::{HOSTS, Listen, ORIGINS},
+    values::not_allowed,
+};
 use roadstead_base::settings::Invalid;
 use std::str::FromStr;
 
@@ -17,10 +20,6 @@ pub struct HostName(String);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected {0}")]
 pub struct BadName(&'static str);
-
-const ORIGINS: &str = "origins such as \"https://app.example\" or \"http://localhost:3000\", \
-                       without a path or a default port, or \"*\" for all";
-const HOSTS: &str = "names such as \"db1.example\", without a port";
 
 fn is_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it))

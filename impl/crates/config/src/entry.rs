@@ -1,7 +1,7 @@
 //! Hands the merged TOML to serde. Unlike the deserializer of `toml`, it takes every value in
 //! quotes as well, which is how a variable gives it, and its errors are typed.
 
-use crate::schema::{File, KEYS, LISTS, keys_of};
+use crate::schema::{EXPECTED, File, KEYS, LISTS, keys_of};
 use roadstead_base::{
     input,
     settings::{Invalid, Problem},
@@ -69,6 +69,13 @@ impl Entry<'_> {
         self.value.as_str().or(digits.map(|it| it.as_str()))
     }
 
+    /// What the schema says that this key, or its list, takes.
+    fn expected(&self) -> Option<&'static str> {
+        let mut names = self.path.rsplit('.').filter(|it| it.parse::<usize>().is_err());
+        let (key, table) = (names.next()?, names.next().unwrap_or_default());
+        EXPECTED.iter().find(|it| (it.0, it.1) == (table, key)).map(|it| it.2)
+    }
+
     fn explain(&self, refusal: Refusal) -> Invalid {
         let (kind, value) = match self.value {
             DeValue::String(text) => ("the string ", format!("{text:?}")),
@@ -81,6 +88,7 @@ impl Entry<'_> {
         };
         let problem = match refusal {
             Refusal::Type { allowed } => {
+                let allowed = self.expected().map_or(allowed, str::to_owned);
                 Problem::WrongType { found: format!("{kind}{value}"), allowed }
             }
             Refusal::Value { allowed } => Problem::OutOfRange { value, allowed },

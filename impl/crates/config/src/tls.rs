@@ -1,16 +1,14 @@
 //! `[tls]`: certificates, and who must use TLS.
 
 use crate::{
-    schema::Tls,
+    schema::{DEMANDS, DOMAINS, Tls},
     values::{not_allowed, path, required, word},
 };
 use roadstead_base::settings::Invalid;
 use roadstead_net::tls::{Demands, Protection, TlsOptions};
 use std::path::Path;
 
-const DEMANDS: &str = "\"plain\", \"tls\" or \"certificate\"";
 const DEMANDS_ON_PEERS: &str = "\"plain\" (while migrating a cluster to TLS) or \"certificate\"";
-const DOMAINS: &str = "a domain of lower-case letters, digits, dots and hyphens";
 
 /// Whether its files are there is seen at the start.
 pub(super) fn read(tls: &Tls, folder: &Path) -> Result<TlsOptions, Invalid> {
