@@ -69,7 +69,7 @@ const ROWS: &[(&str, &str)] = &[
     ("subscriptions per GraphQL WebSocket", "service-api::SUBSCRIPTIONS_MAX"),
     ("memory of a JSON-RPC or GraphQL request", "service-api::REQUEST_BYTES_MAX"),
     ("request line and headers", "server::HEAD_BYTES_MAX"),
-    ("log entries per page", "base::LOG_ENTRIES_MAX"),
+    ("log entries per page", "api::LOG_ENTRIES_MAX"),
     ("unsent responses to native clients", "base::CLIENT_ANSWERS_BYTES_MAX"),
     ("buffered etcd requests and responses", "base::ETCD_CALLS_BYTES_MAX"),
     ("watches", "base::WATCHES_BYTES_MAX"),

@@ -140,8 +140,9 @@ fn later_versions_supersede_a_catalog() {
 fn one_write_restores_a_catalog_and_deposes_its_former_controller() {
     run(async {
         let node = Stub::store(4_096).handle();
+        // The settings are the third record.
         let saved =
-            catalog(head(5, 2), [node_record(1, "active"), tenant_record(1, &policy(1, 1))]);
+            catalog(head(5, 3), [node_record(1, "active"), tenant_record(1, &policy(1, 1))]);
         node.node
             .write(id(9), store::first_write(&saved), Default::default())
             .await
