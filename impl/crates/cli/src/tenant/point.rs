@@ -105,7 +105,11 @@ pub(super) fn restore(args: &Restore, output: Output) -> Result<(), Failure> {
         }
         let source = source(state)?;
         if !exists {
-            block_on(create(args, (into, copy_id(origin, rand::random())), tenant.as_ref()))?;
+            block_on(create(
+                args,
+                (into, copy_id(origin, roadstead_env::random::seed() as u32)),
+                tenant.as_ref(),
+            ))?;
         }
         block_on(async {
             let (loader, source) = (Loader::new(writer).await?, (into.as_str().as_ref(), source));
