@@ -64,7 +64,7 @@ def leads(port: int, credentials: Path) -> bool:
 
 def operations(name: str, cluster: Cluster, etcd: list[int], is_remote: bool = False) -> Iterator[Row]:
     cluster.create("wide", cluster.ports[0])
-    members, credentials = json.loads(cluster.run("tenant show wide --json"))["members"], cluster.directory / "wide"
+    members, credentials = json.loads(request(cluster.ports[0], cluster.tls, "/v1/tenants/wide"))["tenant"]["members"], cluster.directory / "wide"
     if is_remote:
         ours = next(port for node, port in enumerate(cluster.ports, 1) if node not in members)
     else:
