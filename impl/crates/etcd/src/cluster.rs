@@ -14,6 +14,7 @@ use super::{
     groups::{Groups, SHORT_WAIT},
     permission::{is_root, is_user},
 };
+use futures_util::future::join;
 use roadstead_api::types::{GroupStatus, MembersChange};
 use roadstead_base::settings::HostPort;
 use roadstead_config::Protocol;
@@ -226,9 +227,9 @@ impl Members {
         let takes_urls = !agent.is_some_and(is_old_go);
         let from = group.as_ref().map(|it| self.groups.answerer(it.id, it.term));
         let header = from.unwrap_or_else(|| self.groups.answerer_without_group()).header(0);
-        let node = self.groups.handle.status().await.ok_or_else(error::stopped)?;
-        let remembered =
-            self.groups.handle.internal().remembered().await.ok_or_else(error::stopped)?;
+        let handle = &self.groups.handle;
+        let (node, remembered) = join(handle.status(), handle.internal().remembered()).await;
+        let (node, remembered) = node.zip(remembered).ok_or_else(error::stopped)?;
         let named = remembered.own_address.as_ref().or(self.addresses.advertised.as_ref());
         let own_address = named.unwrap_or(&node.listen).clone();
         let (published, peer_urls) = if self.groups.is_tenant() {

@@ -15,6 +15,7 @@ use super::{
     replicas::Standing,
     settings::Settings,
 };
+use futures_util::future::join4;
 use roadstead_kv as kv;
 use roadstead_kv::{HashKvRequest, NodeRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, maintenance_server};
@@ -43,11 +44,18 @@ impl maintenance_server::Maintenance for Maintenance {
         let group = self.groups.group_of(asked)?;
         let status = self.groups.replicas().standing(group).await?;
         is_user(&self.groups, asked).await?;
-        let (revision, _) = self.groups.revision(asked, group, true).await?;
-        let Sizes { bytes, in_use, quota } = self.sizes(asked).await?;
+        // Together, these share one turn of the event loop and one of the applier.
+        let alarms = Alarms::of(&self.groups);
+        let (revision, sizes, alarms, replica) = join4(
+            self.groups.revision(asked, group, true),
+            self.sizes(asked),
+            alarms.all(asked),
+            self.groups.handle.group(group),
+        )
+        .await;
+        let ((revision, _), Sizes { bytes, in_use, quota }) = (revision?, sizes?);
         let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-        let (node, has_replica) =
-            (self.groups.member_id() as u32, self.groups.handle.group(group).await.is_some());
+        let (node, has_replica) = (self.groups.member_id() as u32, replica.is_some());
         let is_member = has_replica || status.everybody().contains(&node);
         // A member that still waits for its replica must not report the progress of a peer.
         let own = |index| if is_member && !has_replica { 0 } else { index };
@@ -62,7 +70,7 @@ impl maintenance_server::Maintenance for Maintenance {
             raft_index: own(status.commit),
             raft_term: status.term,
             raft_applied_index: own(status.applied),
-            errors: self.errors(asked, &status).await,
+            errors: self.errors(&status, alarms),
             // The version that is reported has neither of these.
             storage_version: String::new(),
             downgrade_info: None,
@@ -207,11 +215,9 @@ impl Maintenance {
     }
 
     /// What keeps the member from serving, in etcd's words.
-    async fn errors(&self, asked: &Asked, status: &Standing) -> Vec<String> {
+    fn errors(&self, status: &Standing, alarms: Vec<pb::AlarmMember>) -> Vec<String> {
         let no_leader = status.leader.is_none().then(|| error::NO_LEADER.to_owned());
-        let alarms = Alarms::of(&self.groups)
-            .all(asked)
-            .await
+        let alarms = alarms
             .into_iter()
             .map(|it| format!("memberID:{} alarm:{} ", it.member_id, it.alarm().as_str_name()));
         let trouble = self.groups.replicas().applies(status.id).err();

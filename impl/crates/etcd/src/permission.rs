@@ -33,6 +33,12 @@ pub(super) async fn is_user(groups: &Groups, asked: &Asked) -> Result<(), Status
     }
     // Every user may ask for this lease, and there is none such.
     let request = Request::Lease(LeaseRequest::Get { id: 0, keys: false });
+    // As for a serializable read, and as in etcd, this member's permission is enough.
+    if groups.replicas().member(group).is_some()
+        && permits(groups, &asked.within(SHORT_WAIT), group, &request).await
+    {
+        return Ok(());
+    }
     may_on_node(groups, asked, group, &request).await
 }
 
@@ -62,12 +68,16 @@ pub(super) async fn may(
     group: GroupId,
     request: &Request,
 ) -> Result<(), Status> {
-    // What one member permits needs no quorum. It may be behind, so it refuses nothing alone.
-    let known = groups.query_anywhere(asked, group, request, true).await;
-    if known.is_ok_and(|answered| verdict(&answered).is_ok()) {
+    if permits(groups, asked, group, request).await {
         return Ok(());
     }
     verdict(&groups.query_anywhere(asked, group, request, false).await?)
+}
+
+/// What one member permits needs no quorum. It may be behind, so it refuses nothing alone.
+async fn permits(groups: &Groups, asked: &Asked, group: GroupId, request: &Request) -> bool {
+    let known = groups.query_anywhere(asked, group, request, true).await;
+    known.is_ok_and(|answered| verdict(&answered).is_ok())
 }
 
 /// Of a request that was sent as a query. The state machine checks permission before it refuses a
