@@ -23,6 +23,9 @@ const WINDOW_BYTES: usize = 1 << 20;
 const WAIT_MAX_MS: u64 = 3_000;
 /// Another group that was busy within this time counts: under load a request takes long.
 const BUSY_MS: u64 = 1_000;
+/// A write still delays others for so long after its outcome: followers apply it, and its value goes
+/// to the state database's journal.
+const AFTERMATH_MS: u64 = 50;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -67,7 +70,8 @@ impl LargeWrites {
 
     /// A small request of the group with this `delay` has waited from `since` until now.
     pub(crate) fn note_wait(&mut self, now: Millis, since: Millis, delay: &mut Delay) {
-        let is_beside = self.in_flight(now) > 0 || self.seen.is_some_and(|it| it >= since);
+        let is_beside =
+            self.in_flight(now) > 0 || self.seen.is_some_and(|it| since.since(it) <= AFTERMATH_MS);
         if let Some(pause_ms) = delay.record(now, since, is_beside) {
             self.pause_ends = self.pause_ends.max(now.plus(pause_ms));
         }
