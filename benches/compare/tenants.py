@@ -79,7 +79,9 @@ def wait_for(port: int, credentials: Path, path: str) -> None:
 class Cluster:
     """Roadstead nodes with TLS."""
 
-    def __init__(self, stack: ExitStack, name: str, settings: str = "", first_port: int = PORTS[0], size: int = 3) -> None:
+    def __init__(
+        self, stack: ExitStack, name: str, settings: str = "", first_port: int = PORTS[0], size: int = 3
+    ) -> None:
         self.directory, self.ports = DATA / name, range(first_port, first_port + size)
         self.directory.mkdir()
         self.tls = self.directory / "cluster/tls"

@@ -7,13 +7,25 @@ import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
 import servers
-from tenants import ETCD_FIRST_PORT, ROUNDS, SECONDS, TENANTS, WARMUP, Cluster, cores, load, request, start_etcd, wait_for
+from tenants import (
+    ETCD_FIRST_PORT,
+    ROUNDS,
+    SECONDS,
+    TENANTS,
+    WARMUP,
+    Cluster,
+    cores,
+    load,
+    request,
+    start_etcd,
+    wait_for,
+)
 
 NEIGHBOURS = int(os.environ.get("NEIGHBOURS", 30))
 ETCD_PORTS = range(ETCD_FIRST_PORT, ETCD_FIRST_PORT + 3)
@@ -42,7 +54,8 @@ class Row(NamedTuple):
 
     def __str__(self) -> str:
         rates = f"{self.ours.per_second:,.1f} | {self.etcd.per_second:,.1f} | {self.speed():.2f}"
-        return f"| {self.name} | {rates} | {1e6 * self.ours.cpu:,.0f} | {1e6 * self.etcd.cpu:,.0f} | {self.cpu():.2f} |"
+        costs = f"{1e6 * self.ours.cpu:,.0f} | {1e6 * self.etcd.cpu:,.0f} | {self.cpu():.2f}"
+        return f"| {self.name} | {rates} | {costs} |"
 
 
 @contextmanager
@@ -64,7 +77,8 @@ def leads(port: int, credentials: Path) -> bool:
 
 def operations(name: str, cluster: Cluster, etcd: list[int], is_remote: bool = False) -> Iterator[Row]:
     cluster.create("wide", cluster.ports[0])
-    members, credentials = json.loads(request(cluster.ports[0], cluster.tls, "/v1/tenants/wide"))["tenant"]["members"], cluster.directory / "wide"
+    members = json.loads(cluster.run("tenant show wide --json"))["tenant"]["members"]
+    credentials = cluster.directory / "wide"
     if is_remote:
         ours = next(port for node, port in enumerate(cluster.ports, 1) if node not in members)
     else:
@@ -128,7 +142,7 @@ def commands() -> Iterator[Row]:
 
 
 def main() -> None:
-    parts: dict[str, Callable[[], Iterator[Row]]] = {it.__name__: it for it in (leader, remote, neighbours, spread, commands)}
+    parts = {it.__name__: it for it in (leader, remote, neighbours, spread, commands)}
     if not parts.keys() >= set(sys.argv[1:]):
         sys.exit(f"usage: wide [{' | '.join(parts)}]...")
     servers.exit_on_sigterm()
