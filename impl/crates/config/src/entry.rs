@@ -15,7 +15,7 @@ use toml::de::DeValue;
 
 /// The key of an error is a path such as `group.0.members`.
 pub(super) fn deserialize(top: &DeValue<'_>) -> Result<File, Invalid> {
-    let entry = || Entry { path: String::new(), value: top };
+    let entry = || Entry { path: String::new(), value: top, written: 0 };
     File::deserialize(entry()).map_err(|it| entry().explain(it))
 }
 
@@ -39,10 +39,16 @@ impl Error for Refusal {
     }
 
     fn unknown_field(key: &str, keys: &'static [&'static str]) -> Self {
-        let mut allowed = keys.join(", ");
+        let mut allowed =
+            Vec::from_iter(keys.iter().copied().filter(|it| *it != "route")).join(", ");
+        let tables = KEYS.iter().map(|it| it.0).filter(|it| keys_of(it).contains(&key));
         // In TOML, a key that is appended to a file belongs to its last table.
         if keys_of("").contains(&key) && KEYS.iter().all(|(table, _)| *table != key) {
             allowed += &format!("; `{key}` goes at the top of the file, before the first table");
+        } else if let [table] = Vec::from_iter(tables)[..]
+            && !table.is_empty()
+        {
+            allowed += &format!("; `{key}` belongs in the table `{table}`");
         }
         Self::Key { key: key.to_owned(), allowed }
     }
@@ -51,6 +57,8 @@ impl Error for Refusal {
 struct Entry<'a> {
     path: String,
     value: &'a DeValue<'a>,
+    /// The length of a key's value in the file.
+    written: usize,
 }
 
 impl Entry<'_> {
@@ -62,11 +70,10 @@ impl Entry<'_> {
         if self.path.is_empty() { key.to_string() } else { format!("{}.{key}", self.path) }
     }
 
-    /// A decimal number stands for its digits, except in a list.
+    /// A key's number stands for its digits, unless TOML has dropped an underscore or a prefix.
     fn text(&self) -> Option<&str> {
-        let is_item = self.key().parse::<usize>().is_ok();
-        let digits = self.value.as_integer().filter(|it| it.radix() == 10 && !is_item);
-        self.value.as_str().or(digits.map(|it| it.as_str()))
+        let digits = self.value.as_integer().map(|it| it.as_str());
+        self.value.as_str().or(digits.filter(|it| it.len() == self.written))
     }
 
     /// What the schema says that this key, or its list, takes.
@@ -88,7 +95,8 @@ impl Entry<'_> {
         };
         let problem = match refusal {
             Refusal::Type { allowed } => {
-                let allowed = self.expected().map_or(allowed, str::to_owned);
+                let allowed =
+                    self.expected().map_or(allowed, |it| format!("{it}; text needs quotes"));
                 Problem::WrongType { found: format!("{kind}{value}"), allowed }
             }
             Refusal::Value { allowed } => Problem::OutOfRange { value, allowed },
@@ -170,8 +178,11 @@ impl<'de> Deserializer<'de> for Entry<'_> {
             _ if has_tables => return self.finish(None, &format!("tables [[{}]]", self.path)),
             _ => return self.finish(None, "a list, or one string with commas"),
         };
-        let entries =
-            items.iter().zip(0..).map(|(value, at)| Entry { path: self.path_of(at), value });
+        let entries = items.iter().zip(0..).map(|(value, at)| Entry {
+            path: self.path_of(at),
+            value,
+            written: 0,
+        });
         visitor.visit_seq(SeqDeserializer::new(entries))
     }
 
@@ -187,7 +198,8 @@ impl<'de> Deserializer<'de> for Entry<'_> {
             entries.sort_by_key(|(key, _)| (keys.contains(&&**key.get_ref()), key.span().start));
             visitor.visit_map(MapDeserializer::new(entries.into_iter().map(|(key, value)| {
                 let key: &str = key.get_ref();
-                (key, Entry { path: self.path_of(key), value: value.get_ref() })
+                let (path, written) = (self.path_of(key), value.span().len());
+                (key, Entry { path, value: value.get_ref(), written })
             })))
         });
         self.finish(visited, "a table")

@@ -110,7 +110,7 @@ fn keys_must_be_known() {
         "folder/n1.toml:4: datta: unknown key; allowed here: node, cluster, data, key, header, \
          max_cluster_version, \
          zone, priority, threads, memory_bytes, copy_bytes_per_second, join, advertise, listen, \
-         peer, group, etcd, route, jwt, timers, limits, storage, tls, admin, log, backup, catalog, \
+         peer, group, etcd, jwt, timers, limits, storage, tls, admin, log, backup, catalog, \
          tenants",
     );
     append(
@@ -447,6 +447,12 @@ fn lists_and_tables_do_not_stand_for_each_other() {
         ("route = ''", "1: route: the string \"\" is not allowed; expected tables [[route]]"),
         ("log.level = { warn = {} }", "1: log.level: a table is not allowed; expected \"error\""),
         ("catalog.operators = [\n1]", "2: catalog.operators: the number 1 is not allowed"),
+        ("zone = 1_0", "1: zone: the number 10 is not allowed; expected a name"),
+        (
+            "etcd.level = 1",
+            "1: etcd.level: unknown key; allowed here: default_group, history_minutes, \
+         progress_seconds; `level` belongs in the table `log`",
+        ),
         ("\n'log.level' = 1", "2: log.level: unknown key"),
     ] {
         let said = parse(&format!("{line}\n{GOOD}")).unwrap_err().to_string();
