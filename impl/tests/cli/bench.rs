@@ -39,6 +39,12 @@ fn refused(args: &[&str], expected: &str) {
     assert!(stderr.contains(expected), "{args:?} lacks {expected:?}:\n{stderr}");
 }
 
+/// The results of a run of one second.
+fn one_second(target: &str, options: &[&str]) -> Vec<Value> {
+    let args = ["--json", "--target", target, "--seconds", "1", "--warmup", "0"];
+    results(&bench(TempDir::new().unwrap().path(), &[&args[..], options].concat()))
+}
+
 #[test]
 fn wrong_usage_ends_with_2_and_says_what_is_right() {
     let cases: [(&[&str], &str); 17] = [
@@ -90,23 +96,8 @@ fn puts_and_gets_go_to_the_leader_of_an_etcd_target() {
 
     let (follower, leader) = (EtcdServer::start(1, 2), EtcdServer::start(2, 2));
     let target = format!("etcd://{},{}", follower.endpoint(), leader.endpoint());
-    let folder = TempDir::new().unwrap();
-    let args = [
-        "--json",
-        "--target",
-        &target,
-        "--seconds",
-        "1",
-        "--warmup",
-        "0",
-        "--clients",
-        "4",
-        "--connections",
-        "2",
-        "--read-share",
-        "0.5",
-    ];
-    let printed = results(&bench(folder.path(), &args));
+    let printed =
+        one_second(&target, &["--clients", "4", "--connections", "2", "--read-share", "0.5"]);
     let [run] = printed.as_slice() else { panic!("{printed:?}") };
     assert_eq!(run["target"]["used"], serde_json::json!([leader.endpoint()]));
     assert_eq!(run["target"]["version"], "etcd 3.4.99-test");
@@ -137,23 +128,10 @@ fn groups_are_named_in_metadata_and_all_endpoints_can_be_asked() {
         servers[0].endpoint(),
         servers[1].endpoint()
     );
-    let folder = TempDir::new().unwrap();
-    let args = [
-        "--json",
-        "--target",
+    let printed = one_second(
         &target,
-        "--seconds",
-        "1",
-        "--warmup",
-        "0",
-        "--clients",
-        "6",
-        "--consistency",
-        "serializable",
-        "--read-share",
-        "1",
-    ];
-    let printed = results(&bench(folder.path(), &args));
+        &["--clients", "6", "--consistency", "serializable", "--read-share", "1"],
+    );
     assert_eq!(
         (&printed[0]["workload"]["groups"], &printed[0]["workload"]["group"]),
         (&Value::from(3), &Value::from(7))
