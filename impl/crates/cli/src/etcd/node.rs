@@ -388,6 +388,12 @@ mod tests {
     }
 
     #[test]
+    fn a_flag_sets_the_lifetime_of_tokens() {
+        let ttl = |arguments| configured(arguments).unwrap().etcd.token_ttl.map(|it| it.as_secs());
+        assert_eq!(["--auth-token-ttl 7", "--auth-token-ttl 0"].map(ttl), [Some(7), None]);
+    }
+
+    #[test]
     fn keepalive_flags_set_the_timers() {
         for (arguments, seconds) in [
             ("--grpc-keepalive-interval 1m --grpc-keepalive-timeout 5s", (60, 5)),

@@ -189,6 +189,8 @@ fn no_journal_is_replayed_after_a_gap() {
     large("a");
     let no_flushes = engine.writer.files.state.tree.get_flush_lock();
     large("b");
+    // Otherwise the end of the batch is still in fjall's buffer, and no journal has it.
+    engine.writer.files.database.persist(fjall::PersistMode::Buffer).unwrap();
     assert_eq!(keys(&open(killed(dir.path()).path())), "");
     drop(no_flushes);
 }
@@ -257,6 +259,8 @@ fn behind_a_slow_flush(meanwhile: impl FnOnce(&Path)) -> Result<(), EngineError>
         let waited = engine.flush_wait();
         until(|| engine.flush_wait() > waited + Duration::from_millis(100));
         assert_eq!(keys(&engine).len(), SEALED_MEMTABLES_MAX + 1);
+        // With one more, fjall itself would stall the commit.
+        assert_eq!(engine.writer.files.state.sealed_memtable_count(), SEALED_MEMTABLES_MAX);
         meanwhile(engine.writer.files.state.path());
         drop(no_flushes);
         commits.join().unwrap().inspect_err(|_| assert!(engine.sync().is_err()))
