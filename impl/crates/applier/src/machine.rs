@@ -131,6 +131,10 @@ impl Fenced {
         catch_unwind(AssertUnwindSafe(|| self.machine.takes_long(query, view))).unwrap_or(false)
     }
 
+    pub(super) fn is_instant(&self, query: &[u8]) -> bool {
+        catch_unwind(AssertUnwindSafe(|| self.machine.is_instant(query))).unwrap_or(false)
+    }
+
     pub(super) fn oversized_answer(
         &self,
         query: &[u8],

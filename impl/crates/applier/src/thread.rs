@@ -12,20 +12,30 @@ use crate::{
     reading::Reading,
     sync::{SyncTicket, Synced},
 };
+use parking_lot::Mutex;
 use roadstead_base::{flow::AtomicQuota, memory::APPLIER_ANSWERS_BYTES_MAX};
 use roadstead_env::{
     Instant, Worker, batch_size,
-    channel::{self, Receiver, RecvTimeoutError, Sender, TryRecvError, TrySendError},
+    channel::{self, Receiver, RecvTimeoutError, Sender, TrySendError},
     engine::EngineError,
     worker::lower_priority,
 };
-use std::{io, time::Duration};
+use std::{
+    io,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicUsize, Ordering::SeqCst},
+    },
+    time::Duration,
+};
 
 /// Messages that wait for the applier; each holds the jobs of one turn of a shard. A full queue
 /// refuses more: the shard keeps count of its jobs in flight and stops taking writes long before.
 pub const QUEUED_BATCHES_MAX: usize = 1024;
 /// Jobs of one turn, after which answers leave and queries are asked. One message may exceed it.
 pub const TURN_JOBS_MAX: usize = 1024;
+/// Instant queries that a sender answers at once. More of them are worth waking the thread.
+const INSTANT_QUERIES_MAX: usize = 8;
 /// Slices that wait to be read, each with a view; one more goes without a digest.
 const READINGS_MAX: usize = 32;
 
@@ -55,8 +65,7 @@ impl Helper {
 /// The running threads. Dropping it does what is queued, then ends them.
 #[derive(Debug)]
 pub struct ApplierThread {
-    inbox: Sender<Input>,
-    answers: AtomicQuota,
+    sender: ApplierSender,
     threads: Vec<Worker>,
 }
 
@@ -65,6 +74,15 @@ pub struct ApplierThread {
 pub struct ApplierSender {
     inbox: Sender<Input>,
     answers: AtomicQuota,
+    shared: Weak<Shared>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    /// Its thread holds the lock, except while it waits for work.
+    applier: Mutex<Applier>,
+    /// Batches of jobs that were sent, and that the applier has not got yet.
+    queued: AtomicUsize,
 }
 
 /// The jobs were not taken; here they are again.
@@ -118,13 +136,15 @@ impl ApplierThread {
             readings.try_for_each(read);
         })?;
         let answers = AtomicQuota::new(APPLIER_ANSWERS_BYTES_MAX);
-        let applier = applier.lending(machine_threads);
+        let applier = Mutex::new(applier.lending(machine_threads));
+        let shared = Arc::new(Shared { applier, queued: AtomicUsize::new(0) });
         let returned = inbox.clone();
         let databases =
             Threads::new(move |job| drop(returned.send(Input::Returned(Box::new(job)))));
+        let sender =
+            ApplierSender { inbox, answers: answers.clone(), shared: Arc::downgrade(&shared) };
         let mut main = Main {
             databases,
-            applier,
             jobs,
             to_syncer,
             to_reader,
@@ -132,24 +152,24 @@ impl ApplierThread {
             to_machines,
             to_digests,
             started: Instant::now(),
-            answers: answers.clone(),
+            answers,
         };
         let host = Worker::spawn("applier", move || {
-            if let Err(error) = main.run(&on_done) {
+            if let Err(error) = main.run(&shared, &on_done) {
                 fatal.report(error);
             }
-            let running = main.applier.background.take_watchdogs();
-            drop(main);
+            let running = shared.applier.lock().background.take_watchdogs();
+            drop((shared, main));
             Watchdog::wait_for(&running);
         })?;
         let threads =
             [vec![host, syncer, digests], readers, slow, machines].into_iter().flatten().collect();
-        Ok(Self { inbox, answers, threads })
+        Ok(Self { sender, threads })
     }
 
     /// A handle for a shard.
     pub fn sender(&self) -> ApplierSender {
-        ApplierSender { inbox: self.inbox.clone(), answers: self.answers.clone() }
+        self.sender.clone()
     }
 
     /// Does what is queued, then ends the threads. It does not sync: ask for a [`Job::Checkpoint`]
@@ -162,7 +182,7 @@ impl ApplierThread {
 impl Drop for ApplierThread {
     fn drop(&mut self) {
         // An error means that the applier has ended already.
-        let _ = self.inbox.send(Input::Stop);
+        let _ = self.sender.inbox.send(Input::Stop);
         for thread in self.threads.drain(..) {
             if !thread.join() {
                 tracing::error!(
@@ -180,15 +200,41 @@ impl ApplierSender {
         self.answers.release(bytes);
     }
 
+    /// If the applier is idle, takes the instant queries off the front of `jobs`, and answers them on
+    /// this thread. They never overtake a job that was sent before.
+    pub fn answer_instantly(&self, jobs: &mut Vec<Job>) -> Vec<Done> {
+        let shared = self.shared.upgrade().filter(|it| it.queued.load(SeqCst) == 0);
+        let Some(mut applier) = shared.as_ref().and_then(|it| it.applier.try_lock()) else {
+            return Vec::new();
+        };
+        let first = jobs.iter().take(INSTANT_QUERIES_MAX);
+        let done = Vec::from_iter(first.map_while(|job| applier.answer_instantly(job)));
+        jobs.drain(..done.len());
+        charge(&self.answers, &done);
+        done
+    }
+
     /// Queues the jobs of one turn.
     pub fn try_send(&self, jobs: Vec<Job>) -> Result<(), NotSent> {
-        self.inbox.try_send(Input::Jobs(jobs)).map_err(|refused| match refused {
-            TrySendError::Full(Input::Jobs(jobs)) => NotSent::Full(jobs),
-            TrySendError::Disconnected(Input::Jobs(jobs)) => NotSent::Stopped(jobs),
-            // Only jobs are sent here.
-            TrySendError::Full(_) | TrySendError::Disconnected(_) => NotSent::Stopped(Vec::new()),
-        })
+        let Some(shared) = self.shared.upgrade() else { return Err(NotSent::Stopped(jobs)) };
+        shared.queued.fetch_add(1, SeqCst);
+        let sent = self.inbox.try_send(Input::Jobs(jobs));
+        sent.inspect_err(|_| _ = shared.queued.fetch_sub(1, SeqCst)).map_err(
+            |refused| match refused {
+                TrySendError::Full(Input::Jobs(jobs)) => NotSent::Full(jobs),
+                TrySendError::Disconnected(Input::Jobs(jobs)) => NotSent::Stopped(jobs),
+                // Only jobs are sent here.
+                TrySendError::Full(_) | TrySendError::Disconnected(_) => {
+                    NotSent::Stopped(Vec::new())
+                }
+            },
+        )
     }
+}
+
+/// Answers are charged before they leave, since the receiver releases them.
+fn charge(answers: &AtomicQuota, done: &[Done]) {
+    let _ = answers.charge(done.iter().map(Done::answer_bytes).sum());
 }
 
 /// Threads that share a queue with a slot for each. They end when the applier does.
@@ -210,7 +256,6 @@ fn background_threads(
 }
 
 struct Main {
-    applier: Applier,
     jobs: Receiver<Input>,
     to_syncer: Sender<SyncTicket>,
     to_reader: Sender<BackgroundJob>,
@@ -224,15 +269,32 @@ struct Main {
 }
 
 impl Main {
-    fn run(&mut self, on_done: &impl Fn(Vec<Done>)) -> Result<(), EngineError> {
-        let mut jobs = Vec::new();
+    fn run(&mut self, shared: &Shared, on_done: &impl Fn(Vec<Done>)) -> Result<(), EngineError> {
+        let (mut applier, mut jobs) = (shared.applier.lock(), Vec::new());
         let mut stopping = false;
         while !stopping {
-            let mut done = Vec::new();
-            stopping = self.gather(&mut jobs, &mut done)?;
-            self.applier.set_answer_room(self.answers.available());
-            done.extend(self.applier.turn(self.started.elapsed(), &mut jobs)?);
-            for reading in self.applier.readings.drain(..) {
+            let (mut done, due) = (Vec::new(), applier.background_due());
+            drop(applier);
+            let mut next = self.wait(due);
+            applier = shared.applier.lock();
+            while let Some(input) = next {
+                match input {
+                    Input::Jobs(more) => {
+                        shared.queued.fetch_sub(1, SeqCst);
+                        if jobs.is_empty() { jobs = more } else { jobs.extend(more) }
+                    }
+                    Input::Synced(synced) => done.extend(applier.synced(&synced)),
+                    Input::Returned(returned) => applier.returned(*returned)?,
+                    Input::Digested(digested) => done.push(digested),
+                    Input::SyncFailed(error) => return Err(error),
+                    Input::Stop => stopping = true,
+                }
+                let has_room = !stopping && jobs.len() < batch_size(2, TURN_JOBS_MAX);
+                next = has_room.then(|| self.jobs.try_recv().ok()).flatten();
+            }
+            applier.set_answer_room(self.answers.available());
+            done.extend(applier.turn(self.started.elapsed(), &mut jobs)?);
+            for reading in applier.readings.drain(..) {
                 if let Err(TrySendError::Full(reading) | TrySendError::Disconnected(reading)) =
                     self.to_digests.try_send(reading)
                 {
@@ -240,21 +302,20 @@ impl Main {
                 }
             }
             if !done.is_empty() {
-                // Charged before they leave, since the receiver releases them.
-                let _ = self.answers.charge(done.iter().map(Done::answer_bytes).sum());
+                charge(&self.answers, &done);
                 on_done(done);
             }
-            if let Some(ticket) = self.applier.sync_wanted() {
+            if let Some(ticket) = applier.sync_wanted() {
                 // The syncer ends after us only.
                 let _ = self.to_syncer.send(ticket);
             }
-            while let Some(job) = self.applier.background_job() {
+            while let Some(job) = applier.background_job() {
                 let threads = match job.pool {
                     Pool::LongQueries => &self.to_reader,
                     Pool::SlowMachines => &self.to_slow,
                     Pool::Machines => &self.to_machines,
                     Pool::Databases => {
-                        self.databases.run(job, self.applier.background.database_threads());
+                        self.databases.run(job, applier.background.database_threads());
                         continue;
                     }
                 };
@@ -264,33 +325,9 @@ impl Main {
         Ok(())
     }
 
-    /// Waits for work and takes what has come, up to [`TURN_JOBS_MAX`]; says whether to stop.
-    fn gather(&mut self, jobs: &mut Vec<Job>, done: &mut Vec<Done>) -> Result<bool, EngineError> {
-        let Some(mut input) = self.wait() else { return Ok(false) };
-        loop {
-            match input {
-                Input::Jobs(more) if jobs.is_empty() => *jobs = more,
-                Input::Jobs(more) => jobs.extend(more),
-                Input::Synced(synced) => done.extend(self.applier.synced(&synced)),
-                Input::Returned(returned) => self.applier.returned(*returned)?,
-                Input::Digested(digested) => done.push(digested),
-                Input::SyncFailed(error) => return Err(error),
-                Input::Stop => return Ok(true),
-            }
-            if jobs.len() >= batch_size(2, TURN_JOBS_MAX) {
-                return Ok(false);
-            }
-            input = match self.jobs.try_recv() {
-                Ok(next) => next,
-                Err(TryRecvError::Empty) => return Ok(false),
-                Err(TryRecvError::Disconnected) => return Ok(true),
-            };
-        }
-    }
-
     /// The next input, or `None` when background work is due first.
-    fn wait(&self) -> Option<Input> {
-        let Some(due) = self.applier.background_due() else {
+    fn wait(&self, due: Option<Duration>) -> Option<Input> {
+        let Some(due) = due else {
             return Some(self.jobs.recv().unwrap_or(Input::Stop));
         };
         let pause: Duration = due.saturating_sub(self.started.elapsed());

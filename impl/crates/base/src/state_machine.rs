@@ -472,6 +472,13 @@ pub trait StateMachine: Send + 'static {
         false
     }
 
+    /// For the built-in services: whether a query takes microseconds, and reads nothing but the
+    /// machine's memory. The event loop may then ask it, which is cheaper than waking a thread.
+    #[doc(hidden)]
+    fn is_instant(&self, _query: &[u8]) -> bool {
+        false
+    }
+
     /// Whether commands are CPU-intensive, for example because they verify signatures or run
     /// programs. Commands and queries then run on other threads, at a lower priority. Called once.
     fn is_slow(&self) -> bool {

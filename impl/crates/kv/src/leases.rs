@@ -209,6 +209,11 @@ impl Leases {
         self.all.len() as u64
     }
 
+    /// The number of leases and of their keys.
+    pub(super) fn items(&self) -> usize {
+        self.all.len() + self.of_key.len()
+    }
+
     /// Gives every lease its whole TTL again.
     pub(super) fn restart_timers(&mut self) {
         self.all.values_mut().for_each(|lease| lease.timer = Timer::Renewed);

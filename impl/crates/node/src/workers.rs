@@ -247,11 +247,12 @@ impl Applying {
     pub(crate) fn take(&mut self, jobs: &mut Vec<Job>) -> Result<Vec<Done>, Ended> {
         match self {
             Self::Threads { sender, held_since, .. } => {
-                if !jobs.is_empty() && !hold(jobs, held_since) {
-                    *held_since = None;
-                    send(sender, jobs)?;
+                if jobs.is_empty() || hold(jobs, held_since) {
+                    return Ok(Vec::new());
                 }
-                Ok(Vec::new())
+                *held_since = None;
+                let done = sender.answer_instantly(jobs);
+                if jobs.is_empty() { Ok(done) } else { send(sender, jobs).map(|()| done) }
             }
             Self::Inline { applier, started } => {
                 if jobs.is_empty()

@@ -6,6 +6,7 @@ use crate::{
     job::{Done, JobName, Outcome},
 };
 use bytes::Bytes;
+use roadstead_base::restore;
 use roadstead_env::engine::Read;
 use roadstead_spec::Index;
 use std::time::Duration;
@@ -27,6 +28,12 @@ pub(crate) struct Query {
 }
 
 impl Group {
+    /// Whether a query would neither wait for entries nor touch the disk.
+    pub(crate) fn answers_instantly(&self, query: &[u8]) -> bool {
+        let machine = self.serving().filter(|_| !self.is_busy() && !restore::is_message(query));
+        machine.is_some_and(|it| it.is_instant(query))
+    }
+
     /// Asks a group that runs; its data must be committed.
     pub(crate) fn answer(&mut self, query: &Query, read: &dyn Read) -> Done {
         let (key, id) = (query.group, query.id);

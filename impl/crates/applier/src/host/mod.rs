@@ -138,6 +138,21 @@ impl Applier {
         Ok(std::mem::take(&mut self.done))
     }
 
+    /// Between turns: does a job if it is an instant query.
+    pub(crate) fn answer_instantly(&mut self, job: &Job) -> Option<Done> {
+        let &Job::Group(key, ref work @ Work::Query { id, min_applied, ref query, bytes_max }) =
+            job
+        else {
+            return None;
+        };
+        let is_free = !self.background.must_wait(&self.groups, key.local, work);
+        let group =
+            self.groups.exact_mut(key).filter(|it| is_free && it.answers_instantly(query))?;
+        let (behind, query, since) = (group.applied.index, query.clone(), self.now);
+        let query = Query { group: key, id, min_applied, behind, query, bytes_max, since };
+        Some(group.answer(&query, &*self.engine))
+    }
+
     /// A sync to do now, if something waits for one and none runs. Ask after each turn and after
     /// each [`Applier::synced`].
     pub fn sync_wanted(&mut self) -> Option<SyncTicket> {

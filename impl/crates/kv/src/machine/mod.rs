@@ -267,6 +267,10 @@ impl StateMachine for Kv {
             Ok(_) | Err(codec::Malformed) => false,
         }
     }
+
+    fn is_instant(&self, query: &[u8]) -> bool {
+        self.reads_little_memory(query)
+    }
 }
 
 fn makes_room(command: &[u8]) -> bool {

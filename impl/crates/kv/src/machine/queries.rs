@@ -17,13 +17,39 @@ use crate::{
         NodeRequest, Request, Response,
     },
     txn::{Target, txn},
-    users::{AuthResponse, UsersVersion},
+    users::{AuthRequest, AuthResponse, UsersVersion},
 };
 use bytes::Bytes;
 use roadstead_base::state_machine::StateRead;
-use std::ops::ControlFlow;
+use std::{collections::BTreeSet, ops::ControlFlow};
+
+/// The most that an instant query has of bytes, and visits of leases and their keys.
+const INSTANT_ITEMS_MAX: usize = 256;
 
 impl Kv {
+    /// See [`roadstead_base::state_machine::StateMachine::is_instant`].
+    pub(super) fn reads_little_memory(&self, query: &[u8]) -> bool {
+        if query.len() > INSTANT_ITEMS_MAX {
+            return false;
+        }
+        if let Some(request) = NodeRequest::decode(query) {
+            return matches!(request, Ok(NodeRequest::UsersVersion | NodeRequest::Size));
+        }
+        // The permission for a lease is that for all its keys.
+        let keys = |id: &i64| self.leases.keys(*id).map_or(0, BTreeSet::len);
+        let items = match encoding::decode_request(query).map(|(_, request)| request) {
+            Ok(Request::Range(it)) if it.count_only && it.range_end.is_empty() => 1,
+            Ok(Request::Auth(AuthRequest::MayRead { .. }) | Request::Alarm(AlarmRequest::List)) => {
+                1
+            }
+            Ok(Request::Lease(LeaseRequest::Get { keys: false, .. })) => 1,
+            Ok(Request::Lease(LeaseRequest::Renew { ids })) => ids.iter().map(keys).sum(),
+            Ok(Request::Lease(LeaseRequest::List)) => self.leases.items(),
+            _ => usize::MAX,
+        };
+        items <= INSTANT_ITEMS_MAX
+    }
+
     pub(super) fn read(
         &self,
         request: &Request<&[u8]>,

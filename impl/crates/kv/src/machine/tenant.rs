@@ -109,6 +109,10 @@ impl StateMachine for Tenant {
             .is_ok_and(|query| self.is_replay(query) || self.kv.takes_long(query, state))
     }
 
+    fn is_instant(&self, query: &[u8]) -> bool {
+        self.kv.is_instant(split(query).1)
+    }
+
     /// Clients cannot renew their leases unless the tenant serves, so the leases stand still.
     fn waits_for_time(&self) -> bool {
         self.is_serving() && self.kv.waits_for_time()

@@ -61,6 +61,30 @@ fn time_matters_while_there_is_a_lease() {
 }
 
 #[test]
+fn instant_queries_read_no_state_and_visit_few_keys() {
+    let (mut machine, mut state) = (Kv::default(), Memory::default());
+    let put =
+        |key: u32| Request::Put(PutRequest { lease: 1, ..PutRequest::new(key.to_string(), "") });
+    let range = |count_only| Request::Range(RangeRequest { count_only, ..RangeRequest::key("0") });
+    let leases = [LeaseRequest::List, LeaseRequest::Renew { ids: vec![1] }].map(Request::Lease);
+    let queries = [range(false), range(true)].into_iter().chain(leases).map(|it| it.encode());
+    let grant = Request::Lease(LeaseRequest::Grant { id: 1, ttl: 60 });
+    for (commands, instant) in [(vec![grant, put(0)], 3), (Vec::from_iter((1..300).map(put)), 1)] {
+        let command =
+            |it: &Request| Command { id: EntryId::default(), payload: it.encode(), awaited: false };
+        machine
+            .apply(&Vec::from_iter(commands.iter().map(command)), &mut state, &mut vec![])
+            .unwrap();
+        state.reads.set(0);
+        let asked = queries.clone().filter(|it| machine.is_instant(it));
+        assert_eq!(
+            (asked.flat_map(|it| machine.query(&it, &state)).count(), state.reads.get()),
+            (instant, 0)
+        );
+    }
+}
+
+#[test]
 fn no_clock_shows_in_the_answer_to_a_command() {
     let [early, late] = [1, 30].map(|seconds| {
         let (mut machine, mut state, mut answers) = (Kv::default(), Memory::default(), vec![]);
