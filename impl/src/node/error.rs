@@ -14,8 +14,6 @@ pub use {
         Local, MetaError, OpenError, RegistryError,
         format::FormatError,
         journal::{Damage, JournalError, Verdict},
-        ledger::{Clash, Owner},
-        prefix::Purpose,
         record::RecordError,
         space::SpaceError,
         witness::WitnessError,

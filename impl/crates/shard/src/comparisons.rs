@@ -30,7 +30,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// The comparisons of a node's groups.
 #[derive(Default)]
 pub(crate) struct Comparisons {
-    by_group: BTreeMap<GroupKey, Compared>,
+    by_group: BTreeMap<GroupKey, Box<Compared>>,
     /// Groups that this node leads and whose round is due. Round robin, one per tick.
     due: VecDeque<GroupKey>,
     /// Until then this node begins no round: this keeps it to [`READ_RATE`].

@@ -27,7 +27,6 @@ pub mod format;
 mod held;
 pub mod item;
 pub mod journal;
-pub mod ledger;
 mod log;
 pub mod log_error;
 mod log_size;

@@ -317,7 +317,7 @@ pub(crate) fn get_snapshot(
     })
 }
 
-/// Groups without their epochs, tombstones, peers and the last local number.
+/// The groups, and the rest of the registry.
 pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored), MetaError> {
     let mut stored = Stored {
         last_local: get(read, &last_local_key(), || "the last local replica number".to_owned())?,
@@ -333,9 +333,12 @@ pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored)
         ..Stored::default()
     };
     let mut records: Vec<GroupRecord> = Vec::new();
-    each(read, prefix::REGISTRY, "a group record", |_, record| {
+    each(read, prefix::REGISTRY, "a group record", |rest, record: GroupRecord| {
+        // Two replicas with one number would share their keys.
+        let local = record.local.0;
+        stored.last_local = stored.last_local.max(local);
         records.push(record);
-        true
+        rest == local.to_be_bytes()
     })?;
     each(read, prefix::TOMBSTONES, "a tombstone", |rest, Tombstone(ended)| {
         let Some((group, incarnation)) = rest.split_first_chunk::<4>() else { return false };
@@ -419,6 +422,33 @@ mod tests {
     fn the_fingerprint_is_part_of_the_format() {
         let hard = HardState::new(Term(3), Some(NodeId(4)));
         assert_eq!(fingerprint(Local(1), Incarnation(2), hard), 0x5b_d685_aeac_e317);
+    }
+
+    #[test]
+    fn two_replicas_never_share_a_number() {
+        use super::*;
+        use roadstead_env::engine::{Durability, Engine};
+        let engine = crate::memory::MemoryEngine::new();
+        let record = GroupRecord {
+            local: Local(7),
+            group: GroupId::DEFAULT,
+            generation: 0,
+            incarnation: Incarnation(1),
+            service: String::new(),
+            protocol: crate::Protocol::Raft,
+            members: Vec::new(),
+            genesis: String::new(),
+        };
+        let store = |at| {
+            let mut batch = Batch::default();
+            put_last_local(&mut batch, Local(0)).unwrap();
+            put_boots(&mut batch, &Boots::default()).unwrap();
+            put(&mut batch, record_key(Local(at)), &record).unwrap();
+            engine.commit(batch, Durability::Synced).unwrap();
+            get_registry(&engine).map(|(_, stored)| stored.last_local)
+        };
+        assert_eq!(store(7).unwrap(), 7);
+        assert!(matches!(store(8), Err(MetaError::Damaged { .. })));
     }
 
     #[test]

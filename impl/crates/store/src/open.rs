@@ -11,7 +11,6 @@ use super::{
     format::{Expected, FolderLock, FormatError, Identity},
     journal,
     journal::JournalError,
-    ledger::Clash,
     memory::MemoryEngine,
     meta,
     meta::MetaError,
@@ -108,9 +107,6 @@ pub enum OpenError {
     /// A record could not be encoded.
     #[error("failed to encode a storage record: {0}")]
     Record(#[from] RecordError),
-    /// Two groups in the registry have overlapping storage keys.
-    #[error("the group registry is damaged: {0}; run `roadstead check` on the data directory")]
-    Clash(#[from] Clash),
     /// The operating system's random number generator failed.
     #[error(
         "failed to get random numbers from the operating system for the store id or boot id: {0}"
@@ -352,15 +348,11 @@ impl Store {
         let mark = meta::get_mark(&*log)?;
         let (mut recovered, mut stored) = read_groups(&*log)?;
         recovered.opened.iter_mut().for_each(|group| group.read_kept(&log));
-        stored.groups = recovered
-            .opened
-            .iter()
-            .map(|group| (group.record.clone(), group.state_epoch))
-            .collect();
+        stored.groups = recovered.opened.iter().map(|group| group.record.clone()).collect();
         let boots = stored.boots.next(start);
         stored.boots = boots;
         let watermarks = std::mem::take(&mut stored.watermarks);
-        let registry = Registry::recovered(stored)?;
+        let registry = Registry::recovered(stored);
         let digest = recovered.sum;
         let mark = Mark { boot: boots.boot, start, batch: mark.batch + 1, digest };
         let mut batch = Batch::default();

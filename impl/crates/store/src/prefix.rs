@@ -1,8 +1,7 @@
 //! The key prefixes that separate groups. Every key of both databases begins with one: purpose,
 //! local number of the group, and for state data the state epoch. All groups share a few keyspaces,
 //! so a prefix nested in another would let one group read or delete another's keys. So purposes
-//! have distinct first bytes, and all prefixes of one purpose have one length; [`super::ledger`]
-//! checks this.
+//! have distinct first bytes, and all prefixes of one purpose have one length.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use roadstead_env::engine::Space;

@@ -129,7 +129,7 @@ pub struct GroupDamage {
 #[derive(Debug, Default)]
 pub(crate) struct Found {
     pub(crate) opened: Vec<OpenedGroup>,
-    pub(crate) healthy: BTreeMap<Local, Group>,
+    pub(crate) healthy: BTreeMap<Local, Box<Group>>,
     /// Fingerprints of groups whose log does not verify, but whose term and vote do.
     pub(crate) failed: BTreeMap<Local, u64>,
     /// Items that belong to no group.
@@ -196,7 +196,7 @@ pub(crate) fn recover(engine: &dyn Read, records: Vec<GroupRecord>) -> Result<Fo
                     configs,
                     history,
                 );
-                found.healthy.insert(local, group);
+                found.healthy.insert(local, Box::new(group));
                 Ok(recovered)
             }
             (Err(why), _) | (_, Err(why)) => Err(GroupDamage { group: record.group, why }),

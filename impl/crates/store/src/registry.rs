@@ -10,11 +10,7 @@ mod purges;
 
 pub use members::Ended;
 
-use super::{
-    ledger::{Clash, Prefixes},
-    prefix::Local,
-    record,
-};
+use super::{prefix::Local, record};
 use bytes::Bytes;
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
@@ -333,9 +329,6 @@ pub enum RegistryError {
          node, which can track at most {TOLD_MAX} such nodes"
     )]
     TooManyNodes,
-    /// Storage key prefixes overlap.
-    #[error(transparent)]
-    Clash(#[from] Clash),
 }
 
 /// All groups of this node, in memory.
@@ -347,7 +340,6 @@ pub struct Registry {
     peers: BTreeMap<NodeId, Met>,
     boots: Boots,
     last_local: u32,
-    prefixes: Prefixes,
     /// The members of PBFT groups, where those have changed. The groups store them.
     signers: BTreeMap<GroupId, Vec<NodeId>>,
     unerased: BTreeMap<Local, GroupId>,
@@ -356,26 +348,20 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// From what the store holds; `epochs` are the groups' state epochs.
-    pub(crate) fn recovered(stored: Stored) -> Result<Self, Clash> {
-        let mut prefixes = Prefixes::new();
-        for (record, epoch) in &stored.groups {
-            prefixes.claim_group(record.local, *epoch)?;
-        }
-        let groups = stored.groups.into_iter().map(|(record, _)| (record.group, record)).collect();
-        Ok(Self {
-            groups,
+    /// From what the store holds.
+    pub(crate) fn recovered(stored: Stored) -> Self {
+        Self {
+            groups: stored.groups.into_iter().map(|record| (record.group, record)).collect(),
             tombstones: stored.tombstones,
             addresses: stored.addresses,
             peers: stored.peers,
             boots: stored.boots,
             last_local: stored.last_local,
-            prefixes,
             signers: BTreeMap::new(),
             unerased: stored.unerased,
             approved_purges: stored.approved_purges,
             has_catalog: stored.has_catalog,
-        })
+        }
     }
 
     /// The groups in order of their numbers.
@@ -445,7 +431,6 @@ impl Registry {
         self.tombstones.insert((group, record.incarnation), ended);
         self.signers.remove(&group);
         self.approved_purges.remove(&group);
-        self.prefixes.release_group(record.local);
         let (local, incarnation) = (record.local, record.incarnation);
         let is_tenant = record.service == TENANT;
         self.unerased.extend(is_tenant.then_some((local, group)));
@@ -457,7 +442,6 @@ impl Registry {
     pub fn plan_reset(&mut self, group: GroupId) -> Result<Change, RegistryError> {
         let mut record = self.groups.get(&group).ok_or(RegistryError::Unknown(group))?.clone();
         let old = std::mem::replace(&mut record.local, self.next_local()?);
-        self.prefixes.release_group(old);
         self.unerased.extend((record.service == TENANT).then_some((old, group)));
         self.groups.insert(group, record.clone());
         Ok(Change::Reset { old, record })
@@ -467,10 +451,8 @@ impl Registry {
         if self.last_local >= LOCAL_MAX {
             return Err(RegistryError::Exhausted);
         }
-        let local = Local(self.last_local + 1);
-        self.prefixes.claim_group(local, FIRST_EPOCH)?;
-        self.last_local = local.0;
-        Ok(local)
+        self.last_local += 1;
+        Ok(Local(self.last_local))
     }
 
     /// Compares what a peer introduces itself as with what is remembered; `Some` change if it is
@@ -549,7 +531,7 @@ pub const FIRST_EPOCH: u64 = 1;
 /// What the store holds about groups and peers.
 #[derive(Debug, Default)]
 pub(crate) struct Stored {
-    pub(crate) groups: Vec<(GroupRecord, u64)>,
+    pub(crate) groups: Vec<GroupRecord>,
     pub(crate) tombstones: BTreeMap<(GroupId, Incarnation), Ended>,
     pub(crate) addresses: BTreeMap<NodeId, Address>,
     pub(crate) peers: BTreeMap<NodeId, Met>,

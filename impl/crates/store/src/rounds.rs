@@ -73,7 +73,8 @@ pub(crate) struct Committed {
 #[derive(Debug)]
 pub(crate) struct Rounds {
     engine: Arc<dyn Engine>,
-    groups: BTreeMap<Local, Group>,
+    /// Boxed, since the nodes of a tree that grows in order stay half empty.
+    groups: BTreeMap<Local, Box<Group>>,
     mark: Mark,
     /// Groups of this round, in the order in which they were met.
     listed: Vec<Local>,
@@ -110,7 +111,7 @@ impl Rounds {
     /// `removed` are logs whose group is gone and whose items are not.
     pub(crate) fn new(
         engine: Arc<dyn Engine>,
-        groups: BTreeMap<Local, Group>,
+        groups: BTreeMap<Local, Box<Group>>,
         failed: BTreeMap<Local, u64>,
         removed: Vec<GroupLog>,
         mark: Mark,
@@ -318,7 +319,7 @@ impl Rounds {
             record.incarnation,
             hard,
         ));
-        self.groups.insert(record.local, group);
+        self.groups.insert(record.local, Box::new(group));
         Ok(())
     }
 

@@ -284,6 +284,8 @@ impl Group {
     ) -> bool {
         let cost = cost(&entries);
         self.queued_cost += cost;
+        // Most groups never have two jobs here, and a queue would begin with room for four.
+        self.queued.reserve_exact(usize::from(self.queued.is_empty()));
         self.queued.push_back(Queued {
             first,
             entries,
