@@ -109,6 +109,10 @@ impl StateMachine for Tally {
             _ => Ok(Bytes::new()),
         }
     }
+
+    fn is_instant(&self, query: &[u8]) -> bool {
+        query == b"count"
+    }
 }
 
 pub(crate) fn command(term: u64, text: &str) -> Entry {

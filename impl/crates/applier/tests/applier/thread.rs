@@ -15,7 +15,7 @@ use std::{
         Arc,
         mpsc::{Receiver, channel, sync_channel},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 /// Only a test that hangs waits so long.
@@ -34,6 +34,25 @@ fn spawn(engine: Arc<dyn Engine>) -> (ApplierThread, Receiver<Done>, Receiver<En
 
 fn fjall(folder: &Path) -> Arc<dyn Engine> {
     Arc::new(StateEngine::open(folder, Default::default()).unwrap())
+}
+
+#[test]
+fn the_sender_answers_instant_queries_but_never_ahead_of_earlier_jobs() {
+    let (thread, _done, _) = spawn(Arc::new(MemoryEngine::new()));
+    let (sender, job, begun) = (thread.sender(), |work| Job::Group(group(1), work), Instant::now());
+    sender.try_send(vec![job(open(FIRST_EPOCH))]).unwrap();
+    for index in 1..=100 {
+        sender.try_send(vec![job(apply(index, &[&format!("add {index}")]))]).unwrap();
+        let mut jobs = Vec::from(["count", "get 1", "count"].map(|it| job(query(it, 0))));
+        let done = std::iter::repeat_with(|| sender.answer_instantly(&mut jobs))
+            .inspect(|_| std::thread::yield_now())
+            .find(|done| !done.is_empty() || begun.elapsed() > TIMEOUT);
+        let Some([Done::Group(_, Outcome::Answered { answer: Ok(count), .. })]) = done.as_deref()
+        else {
+            panic!("{done:?}")
+        };
+        assert_eq!((count, jobs.len()), (&index.to_string().into(), 2));
+    }
 }
 
 #[test]
