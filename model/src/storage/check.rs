@@ -57,7 +57,7 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-D5",
         statement: "an incarnation starts empty, and removing one does not affect any other",
-        source: "impl/crates/store/src/ledger.rs; impl/crates/store/src/prefix.rs",
+        source: "impl/crates/store/src/registry.rs; impl/crates/store/src/prefix.rs",
     },
     Invariant {
         id: "I-S1",
