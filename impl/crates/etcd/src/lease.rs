@@ -4,7 +4,7 @@ use super::{
     asked::Asked,
     error,
     groups::{Answered, Groups, QUORUM_WAIT, encode, query},
-    monitor::{Monitor, outlast_election},
+    monitor::{Monitor, outlast_election, responses},
     permission::may,
 };
 use roadstead_env::{
@@ -16,11 +16,7 @@ use roadstead_kv::{LeaseRequest, LeaseResponse, Request};
 use roadstead_proto::etcdserverpb::{self as pb, lease_server};
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
-use tokio::sync::mpsc;
-use tonic::{
-    Response, Status, Streaming, async_trait,
-    codegen::{BoxStream, tokio_stream::wrappers::ReceiverStream},
-};
+use tonic::{Response, Status, Streaming, async_trait, codegen::BoxStream};
 
 type Answer<T> = Result<Response<T>, Status>;
 type Leased = Result<(Answered, LeaseResponse), Status>;
@@ -71,9 +67,8 @@ impl lease_server::Lease for Leases {
         let asked = Asked::of(&request, &self.groups.policy)?;
         let group = self.groups.admitted_group(&asked)?;
         let monitor = Monitor::of_forwarded(&self.groups, &asked, group);
-        let (out, responses) = mpsc::channel(32);
         let (leases, mut requests) = (self.clone(), request.into_inner());
-        roadstead_env::rt::spawn(async move {
+        Ok(Response::new(responses(32, move |out| async move {
             let renewals = async {
                 while let Some(ids) = arrived(&mut requests).await {
                     for response in
@@ -86,11 +81,8 @@ impl lease_server::Lease for Leases {
                 }
                 Ok(())
             };
-            if let Err(status) = monitor.guard(&leases.groups, group, renewals).await {
-                let _ = out.send(Err(status)).await;
-            }
-        });
-        Ok(Response::new(Box::pin(ReceiverStream::new(responses))))
+            monitor.guard(&leases.groups, group, renewals).await
+        })))
     }
 
     async fn lease_time_to_live(

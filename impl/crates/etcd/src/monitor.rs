@@ -11,7 +11,11 @@ use roadstead_env::rt::{retry::Retry, time::Instant};
 use roadstead_shard::{Condition, Trouble};
 use roadstead_spec::GroupId;
 use std::time::Duration;
-use tonic::Status;
+use tokio::sync::mpsc;
+use tonic::{
+    Status,
+    codegen::{BoxStream, tokio_stream::wrappers::ReceiverStream},
+};
 
 /// Time between two looks at the members.
 pub(super) const INTERVAL: Duration = Duration::from_millis(500);
@@ -35,6 +39,29 @@ where
             outcome => return outcome,
         }
     }
+}
+
+/// The responses that `work` sends, and then its error. The work stops when the client goes: the
+/// retries of abandoned streams would load a node most while it has no leader.
+pub(super) fn responses<T: Send + 'static, F>(
+    capacity: usize,
+    work: impl FnOnce(mpsc::Sender<Result<T, Status>>) -> F + Send + 'static,
+) -> BoxStream<T>
+where
+    F: Future<Output = Result<(), Status>> + Send + 'static,
+{
+    let (out, responses) = mpsc::channel(capacity);
+    roadstead_env::rt::spawn(async move {
+        let ended = tokio::select! {
+            biased;
+            () = out.closed() => return,
+            ended = work(out.clone()) => ended,
+        };
+        if let Err(why) = ended {
+            let _ = out.send(Err(why)).await;
+        }
+    });
+    Box::pin(ReceiverStream::new(responses))
 }
 
 /// Watches over one stream.
@@ -130,6 +157,16 @@ impl Monitor {
 mod tests {
     use super::*;
     use std::cell::Cell;
+
+    #[tokio::test]
+    async fn the_work_of_a_stream_stops_when_its_client_goes() {
+        let (held, released) = tokio::sync::oneshot::channel::<()>();
+        drop(responses::<(), _>(1, |_| async move {
+            let _held = held;
+            std::future::pending().await
+        }));
+        assert!(roadstead_env::rt::time::timeout(Duration::from_secs(30), released).await.is_ok());
+    }
 
     #[tokio::test]
     async fn only_a_step_that_did_not_wait_for_a_leader_is_repeated() {

@@ -1,15 +1,12 @@
 //! etcd's gRPC service `Election`. Source: etcd's `server/etcdserver/api/v3election`.
 
 use super::{Header, Queue, Queues, created, leave};
-use crate::asked::Asked;
+use crate::{asked::Asked, monitor::responses};
 use bytes::Bytes;
 use roadstead_kv::{KeyValue, PutRequest, RequestOp, TxnRequest};
 use roadstead_proto::{mvccpb, v3electionpb as election};
 use tokio::sync::mpsc;
-use tonic::{
-    Request, Response, Status, async_trait,
-    codegen::{BoxStream, tokio_stream::wrappers::ReceiverStream},
-};
+use tonic::{Request, Response, Status, async_trait, codegen::BoxStream};
 
 type Answer<T> = Result<Response<T>, Status>;
 
@@ -69,16 +66,9 @@ impl election::election_server::Election for Queues {
     ) -> Answer<BoxStream<election::LeaderResponse>> {
         let asked = &Asked::of(&request, &self.groups.policy)?;
         let queue = Queue::new(self, asked, &request.into_inner().name)?;
-        let (out, responses) = mpsc::channel(1);
-        roadstead_env::rt::spawn(async move {
-            let observed = queue.guard(async { Err::<(), _>(observe(&queue, &out).await) });
-            tokio::select! {
-                biased;
-                () = out.closed() => {}
-                Err(why) = observed => drop(out.send(Err(why)).await),
-            }
-        });
-        Ok(Response::new(Box::pin(ReceiverStream::new(responses))))
+        Ok(Response::new(responses(1, |out| async move {
+            queue.guard(async { Err(observe(&queue, &out).await) }).await
+        })))
     }
 
     async fn resign(
