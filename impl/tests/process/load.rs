@@ -35,14 +35,14 @@ fn a_cluster_is_measured_through_either_protocol() {
     for (target, more) in
         [("native", &["--clients", "6"][..]), ("etcd", &["--rate", "200", "--connections", "2"])]
     {
-        // A run lasts a second, and a busy machine can stall for longer.
+        // A run lasts a second, and a busy machine can stall for longer. A few may all be reads.
         let run = until("a run that completes operations", || {
             let run = bench(
                 &cluster,
                 target,
                 &[&["--groups", "3", "--read-share", "0.2"], more].concat(),
             );
-            (run["result"]["operations"].as_u64().unwrap() > 0).then_some(run)
+            (run["result"]["operations"].as_u64().unwrap() >= 20).then_some(run)
         });
         assert_eq!(
             (&run["result"]["failed"], &run["result"]["example_failure"]),

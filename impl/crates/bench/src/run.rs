@@ -268,6 +268,7 @@ async fn execute<S: Sessions>(
     watch: &Watch,
     settings: &Settings,
 ) -> Result<(Measured, Cost), Failure> {
+    let idle = watch.read().await;
     let times = Times::of(
         Duration::from_secs(workload.warm_up_seconds),
         Duration::from_secs(workload.seconds),
@@ -277,7 +278,7 @@ async fn execute<S: Sessions>(
     let recorder = Rc::new(RefCell::new(recorder));
     let (done, cost, ()) = tokio::join!(
         load::run(sessions, workload, times, &recorder),
-        watch.run(times),
+        watch.run(idle, times),
         progress::show(settings.show_progress, times, &recorder)
     );
     done?;

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use tokio::time::{sleep, sleep_until};
 
 use roadstead_base::settings::HostPort;
@@ -43,7 +44,7 @@ pub(super) struct Watch {
 
 /// All counters at one moment.
 #[derive(Debug)]
-struct Reading {
+pub(super) struct Reading {
     at: Instant,
     /// By endpoint, if it told.
     syncs: Vec<Option<f64>>,
@@ -60,26 +61,24 @@ impl Watch {
     }
 
     /// Reads at the beginning and at the end of what counts. The function returned wants to know
-    /// how many requests were done.
-    pub(super) async fn run(&self, times: Times) -> impl FnOnce(u64) -> Cost {
+    /// how many requests were done. `idle` precedes the first request: a later reading would miss
+    /// the start of a run without a warm-up.
+    pub(super) async fn run(&self, idle: Reading, times: Times) -> impl FnOnce(u64) -> Cost {
         sleep_until(times.from.into()).await;
-        let before = self.read().await;
+        let before = if times.from == times.begin { idle } else { self.read().await };
         sleep_until(times.end.into()).await;
         let after = self.read().await;
         let pids = self.pids.clone();
         move |operations| cost(&pids, &before, &after, operations)
     }
 
-    async fn read(&self) -> Reading {
+    /// Asks all nodes at once, so that a slow one delays no other's reading.
+    pub(super) async fn read(&self) -> Reading {
         let (flushes, cpu) =
             (disk_flushes(), self.pids.iter().map(|pid| CpuTimes::read(*pid)).collect());
         let at = Instant::now();
-        let mut syncs = Vec::with_capacity(self.endpoints.len());
-        for endpoint in &self.endpoints {
-            let metrics = self.admin.get_text(endpoint, "/metrics").await;
-            syncs.push(metrics.ok().and_then(|text| sum_of_syncs(&text)));
-        }
-        Reading { at, syncs, flushes, cpu }
+        let syncs = async |node| sum_of_syncs(&self.admin.get_text(node, "/metrics").await.ok()?);
+        Reading { at, syncs: join_all(self.endpoints.iter().map(&syncs)).await, flushes, cpu }
     }
 }
 

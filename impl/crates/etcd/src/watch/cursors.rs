@@ -295,20 +295,15 @@ mod tests {
     #[test]
     fn idle_watches_cost_a_change_next_to_nothing() {
         let all: Vec<_> = (0..20_000).map(|n| (Wanted::one(format!("k{n}").into()), 5)).collect();
-        use rustix::time::{ClockId, clock_gettime};
-        let cpu_time =
-            || std::time::Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
+        let cpu_time = roadstead_env::clock::thread_cpu_time;
         let begun = cpu_time();
         let (mut cursors, _) = waiting(&all);
         let adding = cpu_time() - begun;
         for key in ["a", "k5x", "z"].into_iter().cycle().take(50_000) {
             cursors.changed(&wanted(key, ""), 5);
         }
-        assert!(
-            cpu_time() - begun < 30 * adding,
-            "{:?}, {adding:?} to add them",
-            cpu_time() - begun
-        );
+        let all = cpu_time() - begun;
+        assert!(all < 30 * adding, "{all:?}, {adding:?} to add them");
     }
 
     #[test]
