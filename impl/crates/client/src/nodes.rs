@@ -6,6 +6,7 @@ use super::{
 };
 use parking_lot::{Mutex, RwLock};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead_base::close::CloseReason;
 use roadstead_env::{
     random,
     rt::{
@@ -215,9 +216,9 @@ impl Nodes {
         tune(&*tcp).map_err(|error| failed(error.to_string()))?;
         let secured = timeout(limit, self.secure(address, tcp)).await;
         let stream =
-            secured.unwrap_or_else(|_| Err(format!("the TLS handshake timed out after {limit:?}")));
+            secured.map_err(|_| failed(format!("the TLS handshake timed out after {limit:?}")))?;
         Link::open(
-            stream.map_err(failed)?,
+            stream.map_err(|reason| failed(reason.to_string()))?,
             address,
             self.caller,
             self.draw(|rng| rng.random()),
@@ -228,10 +229,9 @@ impl Nodes {
     }
 
     /// The TLS handshake, if this client speaks TLS.
-    async fn secure(&self, address: &str, tcp: TcpStream) -> Result<Stream, String> {
+    async fn secure(&self, address: &str, tcp: TcpStream) -> Result<Stream, CloseReason> {
         let Some(tls) = &self.options.tls else { return Ok(tcp.into()) };
-        let cipher =
-            tls.connect(address, None, &*tcp).await.map_err(|reason| reason.to_string())?;
+        let cipher = tls.connect(address, None, &*tcp).await?;
         Ok(Stream::from(tcp).encrypted(cipher))
     }
 

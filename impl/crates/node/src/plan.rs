@@ -217,13 +217,7 @@ pub(crate) fn opening(
     let incarnation = first_incarnation(options, &record);
     let genesis = Genesis { incarnation, text: &record.genesis };
     let machine = machine.and_then(|mut machine| machine.genesis(&genesis).map(|()| machine));
-    OpenGroup {
-        record,
-        recovered: log.map_err(|damage| damage.to_string()),
-        size,
-        epoch: StateEpoch(state_epoch),
-        machine,
-    }
+    OpenGroup { record, recovered: log, size, epoch: StateEpoch(state_epoch), machine }
 }
 
 /// What a group that was just created is opened with. `forgot`: the folder may have held it before.

@@ -17,8 +17,8 @@ use roadstead_shard::{
 };
 use roadstead_spec::{GroupId, Incarnation};
 use roadstead_store::{
-    Backlog, Change, Completion, Entry, Local, Storage, StorageHandle, StorageThread, Submission,
-    Write, space::Room, stats::StorageStats,
+    Backlog, Change, Completion, Entry, Local, LogError, Storage, StorageError, StorageHandle,
+    StorageThread, Submission, Write, space::Room, stats::StorageStats,
 };
 use std::{io, sync::Arc, time::Duration};
 use threads::{LogReads, Signatures};
@@ -33,9 +33,9 @@ pub(super) const REGISTRY_TICKETS: u64 = 1 << 63;
 /// checks), or comes at most some times a second.
 #[derive(Debug)]
 pub(crate) enum Notice {
-    Durable(Result<Vec<Completion>, String>),
+    Durable(Result<Vec<Completion>, StorageError>),
     Done(Vec<Done>),
-    LogRead { read: LogRead, entries: Result<Vec<Entry>, String> },
+    LogRead { read: LogRead, entries: Result<Vec<Entry>, LogError> },
     Checked(Vec<Checked>),
     Room(Room),
     StateShrank { bytes: u64 },
@@ -156,11 +156,7 @@ impl Durability {
         storage: Storage,
         done: mpsc::UnboundedSender<Notice>,
     ) -> io::Result<Self> {
-        let on_complete = move |result: Result<_, _>| {
-            drop(done.send(Notice::Durable(
-                result.map_err(|error: roadstead_store::StorageError| error.to_string()),
-            )))
-        };
+        let on_complete = move |result| drop(done.send(Notice::Durable(result)));
         let thread = StorageThread::spawn(storage, on_complete)?;
         Ok(Self::Disk { handle: thread.handle(), thread })
     }

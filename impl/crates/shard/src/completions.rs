@@ -15,7 +15,7 @@ use crate::{
 use roadstead_applier::{Done, GroupKey, JobName, Outcome, QueryId};
 use roadstead_base::{outcome, response::Rejection};
 use roadstead_spec::{GroupId, outbox::Ticket};
-use roadstead_store::{entry::Entry, submission::Completion};
+use roadstead_store::{LogError, entry::Entry, submission::Completion};
 
 /// See the [module](self).
 pub(crate) struct CompletionHandler<'a> {
@@ -94,7 +94,7 @@ impl CompletionHandler<'_> {
         self.ctx.out.lifecycle.push(Lifecycle::Destroyed(key));
     }
 
-    pub(crate) fn log_read(&mut self, read: &LogRead, entries: Result<Vec<Entry>, String>) {
+    pub(crate) fn log_read(&mut self, read: &LogRead, entries: Result<Vec<Entry>, LogError>) {
         if !self.groups.is_current(read.key.local, read.key.incarnation) {
             return;
         }
@@ -105,7 +105,7 @@ impl CompletionHandler<'_> {
                 .with(self.ctx, local, |replica, ctx| replica.log_read(ctx, read, entries)),
             Err(error) => {
                 if let Some(slot) = self.groups.slot_mut(local) {
-                    slot.fail(self.ctx, error);
+                    slot.fail(self.ctx, error.to_string());
                 }
             }
         }

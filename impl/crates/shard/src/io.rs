@@ -222,7 +222,7 @@ pub enum Input {
         /// The question.
         read: LogRead,
         /// The entries from `read.from` on, possibly fewer than asked for.
-        entries: Result<Vec<Entry>, String>,
+        entries: Result<Vec<Entry>, store::LogError>,
     },
 }
 

@@ -28,14 +28,14 @@ use roadstead_spec::{
     cluster::{CATALOG, round_size},
     raft::HardState,
 };
-use roadstead_store::{GroupRecord, LogSize, Protocol, Recovered};
+use roadstead_store::{GroupDamage, GroupRecord, LogSize, Protocol, Recovered};
 
 /// What a group is opened with.
 pub struct OpenGroup {
     /// The group as the store knows it.
     pub record: GroupRecord,
     /// What its log holds, or why it cannot be read.
-    pub recovered: Result<Recovered, String>,
+    pub recovered: Result<Recovered, GroupDamage>,
     /// How large its log is.
     pub size: LogSize,
     /// Where its state lies.
@@ -159,7 +159,8 @@ impl Slot {
                 ctx.out.job(key, Work::Open { machine, epoch, log_base: recovered.base.index });
                 Phase::Opening(Box::new(Opening { recovered, size, epoch, classifier, estimator }))
             }
-            (Err(reason), _) | (_, Err(reason)) => fail(&mut ctx.out, &record, reason),
+            (Err(damage), _) => fail(&mut ctx.out, &record, damage.to_string()),
+            (_, Err(reason)) => fail(&mut ctx.out, &record, reason),
         };
         let sleep = Sleep::default();
         let mut slot = Self {

@@ -72,7 +72,7 @@ pub use open::{OpenError, Seams, Store};
 pub use prefix::Local;
 pub use reader::LogReader;
 pub use reclaim::{Reclaimed, Reclaimer};
-pub use recover::{Kept, OpenedGroup, Recovered};
+pub use recover::{GroupDamage, Kept, OpenedGroup, Recovered};
 pub use registry::{Boots, Change, GroupRecord, Met, NewGroup, Protocol, Registry, RegistryError};
 pub use roadstead_env::engine;
 pub use storage::{Storage, StorageError};

@@ -10,7 +10,7 @@ use super::{
     log_error::LogError,
     log_size::LogSize,
     meta,
-    meta::SnapshotMeta,
+    meta::{MetaError, SnapshotMeta},
     prefix::{Local, Prefix, Purpose},
     reader::LogReader,
     registry::{FIRST_EPOCH, GroupRecord, Protocol},
@@ -96,21 +96,20 @@ impl Kept {
         engine: &Arc<dyn Engine>,
         record: &GroupRecord,
         base: Index,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Damage> {
         let is_raft = record.protocol == Protocol::Raft;
         if is_raft && record.group != GroupId::DEFAULT {
             return Ok(Self::default());
         }
-        let kept = meta::get_kept(&**engine, record).map_err(|error| error.to_string())?;
+        let kept = meta::get_kept(&**engine, record)?;
         if is_raft {
             return Ok(Self { record: kept.map(|kept| kept.record), ..Self::default() });
         }
         // A snapshot that was installed since begins the log anew.
         let since = kept.as_ref().map_or(base, |kept| kept.since.max(base));
-        let entries = LogReader::new(Arc::clone(engine))
-            .read(record.local, since.next(), usize::MAX, usize::MAX)
-            .map_err(|error| error.to_string())?;
-        let members = meta::get_members(&**engine, record).map_err(|error| error.to_string())?;
+        let reader = LogReader::new(Arc::clone(engine));
+        let entries = reader.read(record.local, since.next(), usize::MAX, usize::MAX)?;
+        let members = meta::get_members(&**engine, record)?;
         Ok(Self { record: kept.map(|kept| kept.record), since, entries, members })
     }
 }
@@ -122,7 +121,18 @@ pub struct GroupDamage {
     /// The group.
     pub group: GroupId,
     /// What was found.
-    pub why: String,
+    pub why: Damage,
+}
+
+/// The part of a group's data that cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum Damage {
+    /// A record beside its log.
+    #[error(transparent)]
+    Meta(#[from] MetaError),
+    /// Its log.
+    #[error(transparent)]
+    Log(#[from] LogError),
 }
 
 /// All that recovery found.
@@ -143,9 +153,9 @@ pub(crate) struct Found {
 /// A group while its items are read.
 struct Reading {
     record: GroupRecord,
-    hard: Result<HardState, String>,
-    snapshot: Result<SnapshotMeta, String>,
-    log: Result<GroupLog, String>,
+    hard: Result<HardState, Damage>,
+    snapshot: Option<SnapshotMeta>,
+    log: Result<GroupLog, Damage>,
 }
 
 /// Reads records and items of all groups.
@@ -158,8 +168,7 @@ pub(crate) fn recover(engine: &dyn Read, records: Vec<GroupRecord>) -> Result<Fo
     for (local, reading) in groups {
         let Reading { record, hard, snapshot, log } = reading;
         let state_epoch = snapshot.as_ref().map_or(FIRST_EPOCH, |snapshot| snapshot.state_epoch);
-        let log =
-            log.and_then(|log| log.recover_end().map(|()| log).map_err(|error| error.to_string()));
+        let log = log.and_then(|log| Ok(log.recover_end().map(|()| log)?));
         if let Ok(hard) = hard {
             let fingerprint = meta::fingerprint(local, record.incarnation, hard);
             found.sum = found.sum.wrapping_add(fingerprint);
@@ -209,9 +218,11 @@ pub(crate) fn recover(engine: &dyn Read, records: Vec<GroupRecord>) -> Result<Fo
 
 impl Reading {
     fn begin(engine: &dyn Read, record: GroupRecord) -> Self {
-        let hard = meta::get_hard(engine, &record).map_err(|error| error.to_string());
-        let snapshot = meta::get_snapshot(engine, &record).map_err(|error| error.to_string());
-        let log = snapshot.clone().map(|snapshot| GroupLog::new(record.local, snapshot.base));
+        let hard = meta::get_hard(engine, &record).map_err(Damage::from);
+        let (log, snapshot) = match meta::get_snapshot(engine, &record) {
+            Ok(snapshot) => (Ok(GroupLog::new(record.local, snapshot.base)), Some(snapshot)),
+            Err(error) => (Err(error.into()), None),
+        };
         Self { record, hard, snapshot, log }
     }
 
@@ -223,7 +234,7 @@ impl Reading {
         let taken =
             Item::parse(key, value).map_err(|source| LogError::Damaged { local, first, source });
         if let Err(error) = taken.and_then(|item| log.recover_item(first, &item, length)) {
-            self.log = Err(error.to_string());
+            self.log = Err(error.into());
         }
     }
 }

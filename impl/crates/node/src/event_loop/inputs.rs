@@ -41,7 +41,8 @@ impl EventLoop {
                 self.set_aside_handler().begin_without_data(key, group, written.map(Some))
             }
             Notice::LogRead { read, entries } => self.inbox.push(Input::LogRead { read, entries }),
-            Notice::Durable(Err(reason)) | Notice::Fatal(reason) => self.workers.failed(reason),
+            Notice::Durable(Err(error)) => self.workers.failed(error.to_string()),
+            Notice::Fatal(reason) => self.workers.failed(reason),
         }
     }
 

@@ -1,6 +1,7 @@
 use super::*;
 use crate::tests::{DEADLINE, assert_says, id, options, raft, run, stepped, try_open, until};
 use roadstead_base::frame::{ConnId, Frame};
+use roadstead_env::engine::EngineError;
 use roadstead_shard::Operation;
 use roadstead_spec::Index;
 use roadstead_spec::wire::{Header, LegacyRequest, MessageType};
@@ -50,7 +51,8 @@ fn a_failed_node_reports_the_first_cause_that_a_thread_names() {
         assert_says(node.run().await.unwrap_err(), "first");
 
         let mut node = stepped(&[]).await;
-        node.take_notice(Notice::Durable(Err("first".to_owned())));
+        let failed = EngineError { what: "sync", place: "log".to_owned(), source: "first".into() };
+        node.take_notice(Notice::Durable(Err(failed.into())));
         node.take_notice(Notice::Fatal("second".to_owned()));
         assert_says(
             node.wait_until_open(&mut mpsc::unbounded_channel().1).await.unwrap_err(),

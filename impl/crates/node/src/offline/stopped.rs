@@ -71,7 +71,7 @@ impl Stopped {
     pub fn export(&self, group: i32) -> Result<Export, String> {
         let replica = self.replica(group).ok_or("the group is not in this data directory")?;
         let (record, epoch) = (&replica.record, StateEpoch(replica.state_epoch));
-        let log = replica.log.as_ref().map_err(|damage| damage.why.clone())?;
+        let log = replica.log.as_ref().map_err(|damage| damage.why.to_string())?;
         let members = voters(replica, log);
         if is_catching_up(log) || (log.last == Index(0) && !members.contains(&NodeId(self.node))) {
             return Err(

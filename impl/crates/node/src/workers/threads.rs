@@ -78,10 +78,7 @@ impl LogReads {
     pub(crate) fn start(reader: LogReader, done: UnboundedSender<Notice>) -> io::Result<Self> {
         let read = move |read: LogRead| {
             let entries = reader.read(read.key.local, read.from, read.entries_max, read.bytes_max);
-            let _ = done.send(Notice::LogRead {
-                read,
-                entries: entries.map_err(|error| error.to_string()),
-            });
+            let _ = done.send(Notice::LogRead { read, entries });
         };
         let worker = Queue::spawn("log-reads", LOG_READS_MAX, |_| false, read)?;
         Ok(Self { worker, held: VecDeque::new() })
