@@ -8,7 +8,6 @@
 
 mod apply;
 mod bundles;
-mod clock;
 mod crash;
 mod digest;
 mod fair;

@@ -1,4 +1,4 @@
-//! How much time a state machine is told, and when it hears of a new leader.
+//! When a state machine hears of the time and of a new leader, and how much time it is told.
 
 use crate::support::{FIRST_EPOCH, Node, group, noop, text};
 use bytes::Bytes;
@@ -10,7 +10,12 @@ use roadstead_spec::Index;
 use std::time::Duration;
 
 /// Proposes what it hears, except for 700 ms.
-struct Reporter(Vec<Bytes>);
+#[derive(Default)]
+struct Reporter {
+    heard: Vec<Bytes>,
+    /// Pieces of background work.
+    work: u32,
+}
 
 impl StateMachine for Reporter {
     fn apply(
@@ -30,13 +35,18 @@ impl StateMachine for Reporter {
         true
     }
 
+    fn has_background_work(&self) -> bool {
+        self.work > 0
+    }
+
     fn leader_changed(&mut self) {
-        self.0.push("leader ".into());
+        self.heard.push("leader ".into());
     }
 
     fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
-        self.0.extend((elapsed.as_millis() != 700).then(|| format!("{elapsed:?}").into()));
-        std::mem::take(&mut self.0)
+        self.work = self.work.saturating_sub(1);
+        self.heard.extend((elapsed.as_millis() != 700).then(|| format!("{elapsed:?}").into()));
+        std::mem::take(&mut self.heard)
     }
 }
 
@@ -52,7 +62,7 @@ fn proposed(node: &mut Node, after_ms: u64) -> Option<String> {
 fn an_outage_counts_as_a_new_leader_and_as_one_interval() {
     let node = &mut Node::with_groups(&[]);
     let open = Work::Open {
-        machine: Box::new(Reporter(Vec::new())),
+        machine: Box::new(Reporter::default()),
         epoch: FIRST_EPOCH,
         log_base: Index(0),
     };
@@ -65,4 +75,24 @@ fn an_outage_counts_as_a_new_leader_and_as_one_interval() {
     node.one(group(1), Work::Outage);
     assert_eq!(proposed(node, 9_000).unwrap(), "leader 500ms");
     assert_eq!(proposed(node, 9_000).unwrap(), "9s");
+}
+
+#[test]
+fn only_a_machine_with_background_work_hears_of_the_time_more_often() {
+    let mut node = Node::with_groups(&[]);
+    for (local, work) in [(1, 0), (2, 3)] {
+        let machine = Box::new(Reporter { work, ..Reporter::default() });
+        let open = Work::Open { machine, epoch: FIRST_EPOCH, log_base: Index(0) };
+        node.turn(vec![roadstead_applier::Job::Group(group(local), open)]);
+    }
+    let mut told = Vec::new();
+    while node.now < Duration::from_secs(1) {
+        node.now = node.applier.background_due().unwrap();
+        for done in node.turn(Vec::new()) {
+            if let Done::Group(key, Outcome::Proposes { .. }) = done {
+                told.push((node.now.as_millis(), key.local.0));
+            }
+        }
+    }
+    assert_eq!(told, [(100, 2), (200, 2), (300, 2), (500, 1), (500, 2), (1_000, 1), (1_000, 2)]);
 }
