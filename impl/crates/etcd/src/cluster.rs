@@ -12,7 +12,7 @@ use super::{
     error,
     flags::Directory,
     groups::{Groups, SHORT_WAIT},
-    permission::{is_root, is_user},
+    permission::{is_root, is_user, overlapped},
 };
 use futures_util::future::join;
 use roadstead_api::types::{GroupStatus, MembersChange};
@@ -76,11 +76,13 @@ impl cluster_server::Cluster for Members {
         request: Request<pb::MemberListRequest>,
     ) -> Answer<pb::MemberListResponse> {
         let asked = Asked::of(&request, &self.groups.policy)?;
-        is_user(&self.groups, &asked).await?;
-        if request.get_ref().linearizable {
-            self.catch_up(&asked).await;
-        }
-        let seen = self.look(&request).await?;
+        let look = async {
+            if request.get_ref().linearizable {
+                self.catch_up(&asked).await;
+            }
+            self.look(&request).await
+        };
+        let ((), seen) = overlapped(is_user(&self.groups, &asked), look).await?;
         Ok(Response::new(pb::MemberListResponse { members: seen.members(), header: seen.header }))
     }
 

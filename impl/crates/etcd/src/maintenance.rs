@@ -11,11 +11,11 @@ use super::{
     groups::{Groups, query},
     kv::sweep,
     methods::ETCD_VERSION,
-    permission::{is_root, is_user},
+    permission::{is_root, is_user, overlapped},
     replicas::Standing,
     settings::Settings,
 };
-use futures_util::future::join4;
+use futures_util::{FutureExt, future::join4};
 use roadstead_kv as kv;
 use roadstead_kv::{HashKvRequest, NodeRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, maintenance_server};
@@ -42,17 +42,18 @@ impl maintenance_server::Maintenance for Maintenance {
     ) -> Answer<pb::StatusResponse> {
         let asked = &Asked::of(&request, &self.groups.policy)?;
         let group = self.groups.group_of(asked)?;
-        let status = self.groups.replicas().standing(group).await?;
-        is_user(&self.groups, asked).await?;
+        let checks =
+            overlapped(self.groups.replicas().standing(group), is_user(&self.groups, asked));
         // Together, these share one turn of the event loop and one of the applier.
         let alarms = Alarms::of(&self.groups);
-        let (revision, sizes, alarms, replica) = join4(
+        let reads = join4(
             self.groups.revision(asked, group, true),
             self.sizes(asked),
             alarms.all(asked),
             self.groups.handle.group(group),
-        )
-        .await;
+        );
+        let ((status, ()), (revision, sizes, alarms, replica)) =
+            overlapped(checks, reads.map(Ok)).await?;
         let ((revision, _), Sizes { bytes, in_use, quota }) = (revision?, sizes?);
         let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
         let (node, has_replica) = (self.groups.member_id() as u32, replica.is_some());

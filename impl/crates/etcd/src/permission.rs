@@ -5,6 +5,7 @@ use super::{
     error,
     groups::{Answered, Groups, SHORT_WAIT},
 };
+use futures_util::future::try_join;
 use roadstead_kv::{AuthRequest, KvError, LeaseRequest, Request};
 use roadstead_spec::GroupId;
 use tonic::Status;
@@ -40,6 +41,16 @@ pub(super) async fn is_user(groups: &Groups, asked: &Asked) -> Result<(), Status
         return Ok(());
     }
     may_on_node(groups, asked, group, &request).await
+}
+
+/// Does reads at the same time as the checks that precede them, and returns the checks' error first.
+/// On a node without a replica, each takes a round trip.
+pub(super) async fn overlapped<A, B>(
+    checks: impl Future<Output = Result<A, Status>>,
+    reads: impl Future<Output = Result<B, Status>>,
+) -> Result<(A, B), Status> {
+    let (checked, read) = try_join(checks, async { Ok(reads.await) }).await?;
+    Ok((checked, read?))
 }
 
 /// Checks against the newest users. Operators must be able to look at a cluster without a
