@@ -12,8 +12,15 @@ use roadstead::{
 use roadstead_net::tls::authority::Signed;
 use roadstead_tools::free_address;
 use rustls::{
-    ClientConfig, ClientConnection, RootCertStore, StreamOwned,
-    crypto::ring,
+    ClientConfig, ClientConnection, ConfigBuilder, HandshakeKind, RootCertStore, StreamOwned,
+    client::WantsClientCert,
+    crypto::{
+        CryptoProvider, SupportedKxGroup,
+        ring::{
+            self,
+            kx_group::{SECP256R1, SECP384R1, X25519},
+        },
+    },
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
 };
 use std::{
@@ -38,14 +45,7 @@ pub(crate) fn config_showing(
     signed: Option<Signed>,
     protocols: &[&str],
 ) -> ClientConfig {
-    let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(certificates.ca()).unwrap()).unwrap();
-    #[expect(deprecated, reason = "as in the node")]
-    let provider = Arc::new(ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(roots);
+    let config = offering(certificates, &[X25519, SECP256R1, SECP384R1]);
     let mut config = match signed {
         None => config.with_no_client_auth(),
         Some(signed) => {
@@ -56,6 +56,20 @@ pub(crate) fn config_showing(
     };
     config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
     config
+}
+
+fn offering(
+    certificates: &Certificates,
+    groups: &[&'static dyn SupportedKxGroup],
+) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(certificates.ca()).unwrap()).unwrap();
+    #[expect(deprecated, reason = "as in the node")]
+    let provider = CryptoProvider { kx_groups: groups.to_vec(), ..ring::default_provider() };
+    ClientConfig::builder_with_provider(provider.into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots)
 }
 
 fn connect(address: SocketAddr, config: ClientConfig) -> StreamOwned<ClientConnection, TcpStream> {
@@ -77,6 +91,22 @@ fn ask(address: SocketAddr, config: ClientConfig, request: &str) -> String {
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
     answer.split(' ').nth(1).unwrap_or_else(|| panic!("{request}: {answer:?}")).to_owned()
+}
+
+#[test]
+fn a_handshake_takes_one_round_trip_and_p384_only_as_the_last_choice() {
+    run(async {
+        let certificates = Certificates::new();
+        let node = Node::start(secured(1, certificates.node(1, Demands::STRICT)));
+        for groups in [&[X25519, SECP256R1, SECP384R1][..], &[SECP256R1, SECP384R1], &[SECP384R1]] {
+            let config = offering(&certificates, groups).with_no_client_auth();
+            let StreamOwned { mut conn, mut sock } = connect(node.address(), config);
+            let shake = move || conn.complete_io(&mut sock).map(|_| conn).unwrap();
+            let conn = tokio::task::spawn_blocking(shake).await.unwrap();
+            assert_eq!(conn.negotiated_key_exchange_group().unwrap().name(), groups[0].name());
+            assert_eq!(conn.handshake_kind(), Some(HandshakeKind::Full));
+        }
+    });
 }
 
 /// Whoever serves HTTP is told who asks. Nothing of the request is read before.

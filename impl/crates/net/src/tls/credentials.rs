@@ -14,7 +14,7 @@ use super::{
 };
 use roadstead_spec::NodeId;
 use rustls::{
-    CertificateError, ClientConfig, ServerConfig, SupportedProtocolVersion,
+    CertificateError, ClientConfig, NamedGroup, ServerConfig, SupportedProtocolVersion,
     client::Resumption,
     crypto::{
         CryptoProvider,
@@ -25,19 +25,21 @@ use rustls::{
     sign::{CertifiedKey, SigningKey, SingleCertAndKey},
     version::{TLS12, TLS13},
 };
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 use x509_cert::der::DateTime;
 
 /// The protocols that an HTTP client may choose: HTTP/2 first, since gRPC needs it.
 const HTTP: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
+/// A server of rustls chooses P-384 whenever a client supports it, as most do. That costs both ends
+/// milliseconds, and a round trip for the key share. So only clients without these groups get it.
+const FAST_GROUPS: [NamedGroup; 2] = [NamedGroup::X25519, NamedGroup::secp256r1];
+
 /// One state of a node's files.
 #[derive(Debug)]
 pub(super) struct Credentials {
-    /// For connections that are accepted; see [`Self::server_for`].
-    pub(super) server: Arc<ServerConfig>,
-    server_with_catalog: Arc<ServerConfig>,
-    server_with_tenants: Arc<ServerConfig>,
+    /// For connections that are accepted, by whether the client has one of the [`FAST_GROUPS`].
+    servers: BTreeMap<(Tenancy, bool), Arc<ServerConfig>>,
     /// For connections to peers.
     pub(super) client: Arc<ClientConfig>,
     pub(super) leaf: CertificateDer<'static>,
@@ -81,14 +83,16 @@ impl Credentials {
         let valid_until = DateTime::from_unix_duration(not_after).map(|it| it.to_string());
         let shown = (chain.clone(), key);
         let identity = certified(&shown, &options.key)?;
-        let server = |tenancy| {
-            let clients = ClientVerifier::new(Arc::clone(&verifier), tenancy);
-            server(options, policy, clients, Arc::clone(&identity)).map(Arc::new)
-        };
+        let mut servers = BTreeMap::new();
+        for tenancy in [Tenancy::Impossible, Tenancy::Possible, Tenancy::Present] {
+            for is_fast in [false, true] {
+                let clients = ClientVerifier::new(Arc::clone(&verifier), tenancy);
+                let config = server(options, policy, clients, Arc::clone(&identity), is_fast)?;
+                servers.insert((tenancy, is_fast), Arc::new(config));
+            }
+        }
         Ok(Self {
-            server: server(Tenancy::Impossible)?,
-            server_with_catalog: server(Tenancy::Possible)?,
-            server_with_tenants: server(Tenancy::Present)?,
+            servers,
             client: Arc::new(client(Arc::clone(&verifier), &[&TLS13], Some(shown), &options.key)?),
             leaf: leaf.clone(),
             intermediates: intermediates.to_vec(),
@@ -99,12 +103,9 @@ impl Credentials {
         })
     }
 
-    pub(super) fn server_for(&self, tenancy: Tenancy) -> Arc<ServerConfig> {
-        Arc::clone(match tenancy {
-            Tenancy::Impossible => &self.server,
-            Tenancy::Possible => &self.server_with_catalog,
-            Tenancy::Present => &self.server_with_tenants,
-        })
+    /// The configuration for a client that offers these key exchange groups.
+    pub(super) fn server(&self, tenancy: Tenancy, offered: &[NamedGroup]) -> Arc<ServerConfig> {
+        Arc::clone(&self.servers[&(tenancy, offered.iter().any(|it| FAST_GROUPS.contains(it)))])
     }
 }
 
@@ -191,8 +192,10 @@ fn server(
     policy: &Policy,
     clients: ClientVerifier,
     identity: Arc<SingleCertAndKey>,
+    is_fast: bool,
 ) -> Result<ServerConfig, TlsError> {
     let mut provider = Arc::unwrap_or_clone(provider());
+    provider.kx_groups.retain(|it| FAST_GROUPS.contains(&it.name()) == is_fast);
     if let Some(allowed) = &policy.suites {
         // Go also takes the names of ChaCha20 without their hash.
         let is_allowed =

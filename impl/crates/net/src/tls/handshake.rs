@@ -8,10 +8,14 @@ use super::session::reason_of;
 use crate::port::{Cipher, Leaving};
 use roadstead_base::close::CloseReason;
 use roadstead_env::{Worker, channel::Sender, rt::tcp::Socket};
-use rustls::{Connection, Error};
+use rustls::{
+    Connection, Error, ServerConfig,
+    server::{AcceptedAlert, Acceptor, ClientHello},
+};
 use std::{
     future::poll_fn,
     io::{self, ErrorKind, Read},
+    sync::Arc,
 };
 use tokio::sync::oneshot;
 
@@ -23,10 +27,7 @@ const DIALLED_MAX: usize = 1024;
 type Session = Box<Connection>;
 
 /// Messages have come: what do they mean, and what is the answer?
-struct Step {
-    session: Session,
-    done: oneshot::Sender<(Session, Result<(), Error>)>,
-}
+type Step = Box<dyn FnOnce() + Send>;
 
 /// The thread. It ends when this is dropped, and holds nothing that anybody waits for.
 #[derive(Debug)]
@@ -35,28 +36,53 @@ pub(super) struct Steps(Sender<Step>);
 impl Steps {
     /// `accepted_max`: handshakes of accepted connections. Each has one step at a time.
     pub(super) fn start(accepted_max: usize) -> io::Result<Self> {
-        let (inbox, _) =
-            Worker::serve("handshakes", accepted_max.saturating_add(DIALLED_MAX), work)?;
+        let capacity = accepted_max.saturating_add(DIALLED_MAX);
+        let (inbox, _) = Worker::serve("handshakes", capacity, |step: Step| step())?;
         Ok(Self(inbox))
     }
 
-    async fn compute(&self, session: Session) -> Result<(Session, Result<(), Error>), CloseReason> {
+    async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, CloseReason> {
         let (done, outcome) = oneshot::channel();
-        self.0.try_send(Step { session, done }).map_err(|_| CloseReason::TooManyHandshakes)?;
+        let step = move || {
+            // The connection may have timed out in the queue.
+            if !done.is_closed() {
+                let _ = done.send(work());
+            }
+        };
+        self.0.try_send(Box::new(step)).map_err(|_| CloseReason::TooManyHandshakes)?;
         outcome.await.map_err(|_| CloseReason::Shutdown)
-    }
-}
-
-fn work(Step { session, done }: Step) {
-    // The connection may have timed out in the queue.
-    if !done.is_closed() {
-        let _ = done.send(process(session));
     }
 }
 
 fn process(mut session: Session) -> (Session, Result<(), Error>) {
     let outcome = session.process_new_packets().map(drop);
     (session, outcome)
+}
+
+/// Carries the handshake of an accepted connection through, with a configuration that suits the
+/// client's first message.
+pub(super) async fn accept(
+    tcp: &dyn Socket,
+    steps: &Steps,
+    config: impl FnOnce(&ClientHello<'_>) -> Arc<ServerConfig>,
+) -> Result<Session, CloseReason> {
+    let refuse = |(error, mut alert): (Error, AcceptedAlert)| {
+        let _ = alert.write_all(&mut Leaving(tcp));
+        reason_of(&error)
+    };
+    let mut acceptor = Acceptor::default();
+    let first = loop {
+        receive(tcp, |from| acceptor.read_tls(from)).await?;
+        if let Some(first) = acceptor.accept().map_err(refuse)? {
+            break first;
+        }
+    };
+    let config = config(&first.client_hello());
+    let session = steps.compute(move || first.into_connection(config)).await?.map_err(refuse)?;
+    shake(session, tcp, Some(steps)).await
 }
 
 /// Carries a handshake through. Without `steps` it is computed here, as is right for a client. If
@@ -72,10 +98,10 @@ pub(super) async fn shake(
         if !session.is_handshaking() {
             return Ok(session);
         }
-        receive(&mut session, tcp).await?;
+        receive(tcp, |from| session.read_tls(from)).await?;
         let outcome;
         (session, outcome) = match steps {
-            Some(steps) => steps.compute(session).await?,
+            Some(steps) => steps.compute(move || process(session)).await?,
             None => process(session),
         };
         if let Err(error) = outcome {
@@ -98,9 +124,12 @@ async fn send(session: &mut Connection, tcp: &dyn Socket) -> io::Result<()> {
     Ok(())
 }
 
-async fn receive(session: &mut Connection, tcp: &dyn Socket) -> Result<(), CloseReason> {
+async fn receive(
+    tcp: &dyn Socket,
+    mut read: impl FnMut(&mut dyn Read) -> io::Result<usize>,
+) -> Result<(), CloseReason> {
     loop {
-        match session.read_tls(&mut There(tcp)) {
+        match read(&mut There(tcp)) {
             Ok(0) => return Err(CloseReason::Ended),
             Ok(_) => return Ok(()),
             Err(error) if error.kind() == ErrorKind::WouldBlock => {

@@ -5,7 +5,7 @@ use super::{
     credentials::Credentials,
     error::TlsError,
     expiry::Expiry,
-    handshake::{Steps, shake},
+    handshake::{self, Steps, shake},
     options::{Demands, Policy, Protection, Role, TlsOptions, node_name},
     proof::Proof,
     reload,
@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use roadstead_base::{close::CloseReason, settings::HostPort};
 use roadstead_env::{rt::tcp::Socket, worker::Repeating};
 use roadstead_spec::NodeId;
-use rustls::{ClientConnection, Connection, ServerConnection, pki_types::ServerName};
+use rustls::{ClientConnection, Connection, pki_types::ServerName, server::ClientHello};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -142,9 +142,10 @@ impl NodeTls {
             Role::Node | Role::Server { .. } => tenancy,
             Role::Peer | Role::UnverifiedPeer => Tenancy::Impossible,
         };
-        let session = ServerConnection::new(credentials.server_for(tenancy))
-            .map_err(|error| reason_of(&error))?;
-        let session = shake(session, tcp, Some(&shared.steps)).await?;
+        let config = |hello: &ClientHello<'_>| {
+            credentials.server(tenancy, hello.named_groups().unwrap_or_default())
+        };
+        let session = handshake::accept(tcp, &shared.steps, config).await?;
         let mut proof = proof_of(session.peer_certificates(), &shared.domain)?;
         let mut selectors = Selectors::default();
         if let Connection::Server(server) = &*session {

@@ -148,7 +148,7 @@ const fn is_about_certificate(alert: AlertDescription) -> bool {
 mod tests {
     use super::*;
     use crate::tls::{
-        TlsOptions,
+        Tenancy, TlsOptions,
         authority::{Authority, files},
         credentials::Credentials,
     };
@@ -167,8 +167,8 @@ mod tests {
         fs::write(&key, signed.key).unwrap();
         let options = TlsOptions::new(cert, key, ca);
         let name = ServerName::try_from(options.node_name(NodeId(1))).unwrap();
-        let Credentials { client, server, .. } =
-            Credentials::load(&options, NodeId(1), &Default::default()).unwrap();
+        let node = Credentials::load(&options, NodeId(1), &Default::default()).unwrap();
+        let (server, client) = (node.server(Tenancy::Impossible, &[]), node.client);
         let mut client = Connection::from(ClientConnection::new(client, name).unwrap());
         let mut server = Connection::from(ServerConnection::new(server).unwrap());
         while client.is_handshaking() || server.is_handshaking() {

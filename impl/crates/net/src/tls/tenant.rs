@@ -32,7 +32,7 @@ pub struct Selectors {
 }
 
 /// Whether a cluster has tenants, as far as this node knows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tenancy {
     /// It has no catalog, so tenant certificates fail the handshake.
     Impossible,

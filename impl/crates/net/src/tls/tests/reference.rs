@@ -5,7 +5,7 @@ use super::{
     Variant::Plain,
     verification::{chains, is_valid},
 };
-use crate::tls::constraints::Purpose;
+use crate::tls::{Tenancy, constraints::Purpose};
 use roadstead_tools::{Tool, free_address, require};
 use rustls::{ClientConnection, ServerConnection, StreamOwned};
 use std::{
@@ -104,7 +104,9 @@ fn go_agrees_on_generated_server_chains() {
     let (good, dir) = (Chain::new(&[Plain, Plain]), TempDir::new().unwrap());
     for (shape, chain) in &chains() {
         good.write(&dir, &chain.root);
-        let mut session = ServerConnection::new(chain.trusting(&good.root).server).unwrap();
+        let mut session =
+            ServerConnection::new(chain.trusting(&good.root).server(Tenancy::Impossible, &[]))
+                .unwrap();
         let listener = TcpListener::bind((HOST, 0)).unwrap();
         listener.set_nonblocking(true).unwrap();
         let flags = format!(

@@ -1,7 +1,7 @@
 //! Which chains pass a handshake, in either direction.
 
 use super::{Chain, HOST, Variant, Variant::*};
-use crate::tls::{ClientTls, Policy, constraints::Purpose, credentials::Credentials};
+use crate::tls::{ClientTls, Policy, Tenancy, constraints::Purpose, credentials::Credentials};
 use rcgen::KeyPair;
 use roadstead_spec::NodeId;
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
@@ -54,7 +54,7 @@ pub(super) fn is_valid(shape: &[Variant], purpose: Purpose) -> bool {
 
 fn connects(client: &Arc<ClientConfig>, server: &Credentials) -> bool {
     let client = ClientConnection::new(Arc::clone(client), HOST.try_into().unwrap()).unwrap();
-    let server = ServerConnection::new(Arc::clone(&server.server)).unwrap();
+    let server = ServerConnection::new(server.server(Tenancy::Impossible, &[])).unwrap();
     let (mut from, mut to) = (Connection::from(client), Connection::from(server));
     while from.is_handshaking() || to.is_handshaking() {
         let mut bytes = Vec::new();
