@@ -349,10 +349,6 @@ fn a_panic_in_the_destructor_of_a_closed_machine_stops_no_other_group() {
         }
     }
     impl StateMachine for PanicsOnDrop {
-        fn open(&mut self, _: &dyn StateRead) -> Result<(), StateMachineError> {
-            Ok(())
-        }
-
         fn apply(
             &mut self,
             _: &[Command],

@@ -87,9 +87,7 @@ impl LogReads {
     /// Hands reads over. Those that there is no room for go with the next call: to be made at each
     /// turn, which the thread's answers bring.
     pub(crate) fn take(&mut self, reads: Vec<LogRead>) -> Result<(), Ended> {
-        if !reads.is_empty() {
-            self.held.extend(reads);
-        }
+        self.held.extend(reads);
         while let Some(read) = self.held.pop_front() {
             match self.worker.try_send(read) {
                 Ok(()) => {}
