@@ -124,7 +124,7 @@ const CROWD: usize = 400;
 
 /// The first message of a handshake. Sent again and again it costs a client nothing, and the node a
 /// signature each time.
-fn hello(certificates: &Certificates) -> Vec<u8> {
+pub(crate) fn hello(certificates: &Certificates) -> Vec<u8> {
     let name = ServerName::try_from("127.0.0.1").unwrap();
     let config = Arc::new(config(certificates, None, &[]));
     let mut hello = Vec::new();

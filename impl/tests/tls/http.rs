@@ -94,12 +94,12 @@ fn ask(address: SocketAddr, config: ClientConfig, request: &str) -> String {
 }
 
 #[test]
-fn a_handshake_takes_one_round_trip_and_p384_only_as_the_last_choice() {
+fn a_handshake_takes_one_round_trip_with_the_group_that_the_client_prefers() {
     run(async {
         let certificates = Certificates::new();
         let node = Node::start(secured(1, certificates.node(1, Demands::STRICT)));
-        for groups in [&[X25519, SECP256R1, SECP384R1][..], &[SECP256R1, SECP384R1], &[SECP384R1]] {
-            let config = offering(&certificates, groups).with_no_client_auth();
+        for groups in [[X25519, SECP384R1], [SECP256R1, SECP384R1], [SECP384R1, X25519]] {
+            let config = offering(&certificates, &groups).with_no_client_auth();
             let StreamOwned { mut conn, mut sock } = connect(node.address(), config);
             let shake = move || conn.complete_io(&mut sock).map(|_| conn).unwrap();
             let conn = tokio::task::spawn_blocking(shake).await.unwrap();

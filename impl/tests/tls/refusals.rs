@@ -1,7 +1,7 @@
 //! Who is not let in hears why, and is counted by name.
 
 use crate::{
-    Certificates, secured,
+    Certificates, handshakes, secured,
     support::{CLUSTER, Hand, Node, local, options, peer, run},
 };
 use roadstead::{
@@ -203,6 +203,9 @@ fn noise_behind_the_first_byte_is_refused() {
     run(async {
         let certificates = Certificates::new();
         let mut node = Node::start(secured(1, certificates.node(1, Demands::STRICT)));
+        let mut hand = Hand::connect(node.address()).await;
+        hand.send(&[&handshakes::hello(&certificates)[..], b"noise"].concat()).await;
+        node.closed("tls_failed", 1).await;
         for noise in [&[0x16; 5000][..], &[0x16, 3, 1, 0xff, 0xff], b"\x16GET / HTTP/1.1\r\n\r\n"] {
             let mut hand = Hand::connect(node.address()).await;
             let _ = hand.stream.write_all(noise).await;

@@ -32,13 +32,13 @@ use x509_cert::der::DateTime;
 const HTTP: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 /// A server of rustls chooses P-384 whenever a client supports it, as most do. That costs both ends
-/// milliseconds, and a round trip for the key share. So only clients without these groups get it.
+/// milliseconds, and a round trip for the key share. So a client that prefers these gets no other.
 const FAST_GROUPS: [NamedGroup; 2] = [NamedGroup::X25519, NamedGroup::secp256r1];
 
 /// One state of a node's files.
 #[derive(Debug)]
 pub(super) struct Credentials {
-    /// For connections that are accepted, by whether the client has one of the [`FAST_GROUPS`].
+    /// For connections that are accepted, by whether the client prefers one of the [`FAST_GROUPS`].
     servers: BTreeMap<(Tenancy, bool), Arc<ServerConfig>>,
     /// For connections to peers.
     pub(super) client: Arc<ClientConfig>,
@@ -103,9 +103,10 @@ impl Credentials {
         })
     }
 
-    /// The configuration for a client that offers these key exchange groups.
+    /// The configuration for a client that offers these key exchange groups, its favourite first.
     pub(super) fn server(&self, tenancy: Tenancy, offered: &[NamedGroup]) -> Arc<ServerConfig> {
-        Arc::clone(&self.servers[&(tenancy, offered.iter().any(|it| FAST_GROUPS.contains(it)))])
+        let mut before_p384 = offered.iter().take_while(|it| **it != NamedGroup::secp384r1);
+        Arc::clone(&self.servers[&(tenancy, before_p384.any(|it| FAST_GROUPS.contains(it)))])
     }
 }
 

@@ -25,6 +25,7 @@ const DIALLED_MAX: usize = 1024;
 
 /// A session between two steps. Boxed, since it travels.
 type Session = Box<Connection>;
+type Processed = (Session, Option<Error>);
 
 /// Messages have come: what do they mean, and what is the answer?
 type Step = Box<dyn FnOnce() + Send>;
@@ -57,9 +58,9 @@ impl Steps {
     }
 }
 
-fn process(mut session: Session) -> (Session, Result<(), Error>) {
-    let outcome = session.process_new_packets().map(drop);
-    (session, outcome)
+fn process(mut session: Session) -> Processed {
+    let error = session.process_new_packets().err();
+    (session, error)
 }
 
 /// Carries the handshake of an accepted connection through, with a configuration that suits the
@@ -81,8 +82,10 @@ pub(super) async fn accept(
         }
     };
     let config = config(&first.client_hello());
-    let session = steps.compute(move || first.into_connection(config)).await?.map_err(refuse)?;
-    shake(session, tcp, Some(steps)).await
+    // More may have come with that message.
+    let begin = move || first.into_connection(config).map(|it| process(Box::new(it.into())));
+    let processed = steps.compute(begin).await?.map_err(refuse)?;
+    shake(*checked(processed, tcp)?, tcp, Some(steps)).await
 }
 
 /// Carries a handshake through. Without `steps` it is computed here, as is right for a client. If
@@ -99,16 +102,18 @@ pub(super) async fn shake(
             return Ok(session);
         }
         receive(tcp, |from| session.read_tls(from)).await?;
-        let outcome;
-        (session, outcome) = match steps {
+        let processed = match steps {
             Some(steps) => steps.compute(move || process(session)).await?,
             None => process(session),
         };
-        if let Err(error) = outcome {
-            let _ = session.send(&mut Leaving(tcp));
-            return Err(reason_of(&error));
-        }
+        session = checked(processed, tcp)?;
     }
+}
+
+fn checked((mut session, error): Processed, tcp: &dyn Socket) -> Result<Session, CloseReason> {
+    let Some(error) = error else { return Ok(session) };
+    let _ = session.send(&mut Leaving(tcp));
+    Err(reason_of(&error))
 }
 
 async fn send(session: &mut Connection, tcp: &dyn Socket) -> io::Result<()> {
