@@ -101,8 +101,9 @@ fn a_handshake_takes_one_round_trip_with_the_group_that_the_client_prefers() {
         for groups in [[X25519, SECP384R1], [SECP256R1, SECP384R1], [SECP384R1, X25519]] {
             let config = offering(&certificates, &groups).with_no_client_auth();
             let StreamOwned { mut conn, mut sock } = connect(node.address(), config);
-            let shake = move || conn.complete_io(&mut sock).map(|_| conn).unwrap();
-            let conn = tokio::task::spawn_blocking(shake).await.unwrap();
+            let (done, shaken) = tokio::sync::oneshot::channel();
+            std::thread::spawn(move || done.send(conn.complete_io(&mut sock).map(|_| conn)).ok());
+            let conn = shaken.await.unwrap().unwrap();
             assert_eq!(conn.negotiated_key_exchange_group().unwrap().name(), groups[0].name());
             assert_eq!(conn.handshake_kind(), Some(HandshakeKind::Full));
         }
