@@ -4,17 +4,15 @@
 //! A handshake takes tenths of a millisecond, and some milliseconds with RSA keys or P-384. On the
 //! node's thread many new clients would hold up heartbeats; here they wait for each other.
 
-use super::session::reason_of;
+use super::{credentials::Credentials, session::reason_of, tenant::Tenancy};
 use crate::port::{Cipher, Leaving};
 use roadstead_base::close::CloseReason;
 use roadstead_env::{Worker, channel::Sender, rt::tcp::Socket};
-use rustls::{
-    Connection, Error, ServerConfig,
-    server::{AcceptedAlert, Acceptor, ClientHello},
-};
+use rustls::{Connection, Error, server::Acceptor};
 use std::{
     future::poll_fn,
     io::{self, ErrorKind, Read},
+    ops::ControlFlow::{Break, Continue},
     sync::Arc,
 };
 use tokio::sync::oneshot;
@@ -68,24 +66,29 @@ fn process(mut session: Session) -> Processed {
 pub(super) async fn accept(
     tcp: &dyn Socket,
     steps: &Steps,
-    config: impl FnOnce(&ClientHello<'_>) -> Arc<ServerConfig>,
+    credentials: &Arc<Credentials>,
+    tenancy: Tenancy,
 ) -> Result<Session, CloseReason> {
-    let refuse = |(error, mut alert): (Error, AcceptedAlert)| {
-        let _ = alert.write_all(&mut Leaving(tcp));
-        reason_of(&error)
-    };
-    let mut acceptor = Acceptor::default();
-    let first = loop {
+    let mut acceptor = Box::new(Acceptor::default());
+    loop {
         receive(tcp, |from| acceptor.read_tls(from)).await?;
-        if let Some(first) = acceptor.accept().map_err(refuse)? {
-            break first;
+        let credentials = Arc::clone(credentials);
+        let begin = move || {
+            let Some(first) = acceptor.accept()? else { return Ok(Continue(acceptor)) };
+            let offered = first.client_hello().named_groups().unwrap_or_default();
+            let config = credentials.server(tenancy, offered);
+            // More may have come with that message.
+            first.into_connection(config).map(|it| Break(process(Box::new(it.into()))))
+        };
+        match steps.compute(begin).await? {
+            Ok(Continue(incomplete)) => acceptor = incomplete,
+            Ok(Break(begun)) => return shake(*checked(begun, tcp)?, tcp, Some(steps)).await,
+            Err((error, mut alert)) => {
+                let _ = alert.write_all(&mut Leaving(tcp));
+                return Err(reason_of(&error));
+            }
         }
-    };
-    let config = config(&first.client_hello());
-    // More may have come with that message.
-    let begin = move || first.into_connection(config).map(|it| process(Box::new(it.into())));
-    let processed = steps.compute(begin).await?.map_err(refuse)?;
-    shake(*checked(processed, tcp)?, tcp, Some(steps)).await
+    }
 }
 
 /// Carries a handshake through. Without `steps` it is computed here, as is right for a client. If

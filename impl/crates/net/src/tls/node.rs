@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use roadstead_base::{close::CloseReason, settings::HostPort};
 use roadstead_env::{rt::tcp::Socket, worker::Repeating};
 use roadstead_spec::NodeId;
-use rustls::{ClientConnection, Connection, pki_types::ServerName, server::ClientHello};
+use rustls::{ClientConnection, Connection, pki_types::ServerName};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -142,10 +142,7 @@ impl NodeTls {
             Role::Node | Role::Server { .. } => tenancy,
             Role::Peer | Role::UnverifiedPeer => Tenancy::Impossible,
         };
-        let config = |hello: &ClientHello<'_>| {
-            credentials.server(tenancy, hello.named_groups().unwrap_or_default())
-        };
-        let session = handshake::accept(tcp, &shared.steps, config).await?;
+        let session = handshake::accept(tcp, &shared.steps, &credentials, tenancy).await?;
         let mut proof = proof_of(session.peer_certificates(), &shared.domain)?;
         let mut selectors = Selectors::default();
         if let Connection::Server(server) = &*session {
