@@ -148,8 +148,9 @@ fn a_flood_of_handshakes_does_not_hold_up_peers() {
     run(async {
         let certificates = Certificates::new();
         let tls = |node| Some(certificates.node(node, Demands::STRICT));
-        let (mut one, two) = pair(tls(1), tls(2));
-        one.timers.handshake = Duration::from_secs(60);
+        let (mut one, mut two) = pair(tls(1), tls(2));
+        let never = Duration::from_secs(60); // turns are counted, however busy the machine is
+        (one.timers.handshake, one.timers.silence, two.timers.silence) = (never, never, never);
         let (mut one, mut two) = (Node::start(one), Node::start(two));
         one.up().await;
         two.up().await;
