@@ -63,11 +63,7 @@ SIMULATIONS = {
     "--bounds": 100,
     "--vary --lose wipe,replace,old-copy,live-copy": 100,
 }
-SHORT_SIMULATIONS = {
-    "--protocol raft": 4,
-    "--protocol pbft": 2,
-    **dict.fromkeys(["--etcd", "--library", "--restore", "--admin", "--controller", "--tenants --archive"], 1),
-}
+SHORT_SIMULATIONS = ["--protocol raft", "--protocol pbft", "--etcd", "--library", "--tenants --archive"]
 FORGETTING = "--founder --faults wipe,replace,old-copy,kill,partition"
 SICK_DISKS = "--faults slow-disk,crawling-disk,stalled-disk,all-disks-slow"
 NEMESES = [
@@ -98,10 +94,9 @@ def ignored_tests(name: str, about: str, selection: str) -> Step:
     return Step(name, about, f"{CARGO_TEST} --ignored --test-threads 2 {selection}", 35, BUILT)
 
 
-def tests_on_raft(name: str, about: str, tests: list[str]) -> Step:
-    return Step(
-        name, about, f"{CARGO_TEST} --ignored --test-threads 4 --skip {PBFT_TESTS} {' '.join(tests)}", 15, BUILT
-    )
+def tests_on_raft(name: str, about: str, tests: list[str], minutes: int) -> Step:
+    run = f"{CARGO_TEST} --ignored --test-threads 4 --skip {PBFT_TESTS} {' '.join(tests)}"
+    return Step(name, about, run, minutes, BUILT)
 
 
 def nemesis(programs: str, options: str) -> str:
@@ -166,8 +161,8 @@ SHORT = [
     Step("tests", "the README's test command", readme_tests(), 20, BUILT),
     Step(
         "sim-short",
-        "some seeds of each workload of the simulation",
-        "; ".join(simulate(DEBUG, it, 1, seeds) for it, seeds in SHORT_SIMULATIONS.items()),
+        "one seed of the simulation's main workloads",
+        "; ".join(simulate(DEBUG, it, 1, 1) for it in SHORT_SIMULATIONS),
         10,
         BUILT,
         beside=True,
@@ -186,15 +181,7 @@ SHORT = [
         5,
         BUILT,
     ),
-    Step(
-        "model-quick",
-        "the model's quick configuration holds",
-        f"{DEBUG}/roadstead-model check --config quick",
-        10,
-        BUILT,
-        beside=True,
-    ),
-    tests_on_raft("tool-tests", "the tests that need etcd, TLC, root or another tool", TOOL_TESTS),
+    tests_on_raft("tool-tests", "the tests that need etcd, TLC, root or another tool", TOOL_TESTS, 15),
 ]
 
 # The long tier, in parts that run side by side. `seeds` needs four cores: a seed takes about 2 s of CPU time.
@@ -215,6 +202,14 @@ PARTS = {
             "tla/check mutants",
             45,
             ("tools",),
+            beside=True,
+        ),
+        Step(
+            "model-quick",
+            "the model's quick configuration holds",
+            f"{DEBUG}/roadstead-model check --config quick",
+            10,
+            BUILT,
             beside=True,
         ),
         Step("no-std", "the protocol core brings no std", f"cargo build {APART} spec/no-std/Cargo.toml", 15),
@@ -239,7 +234,7 @@ PARTS = {
             15,
         ),
         Step("benchmarks", "each benchmark runs once", "cargo test --workspace --bench '*'", 15, BUILT),
-        tests_on_raft("slow-tests", "the tests that take too long for the README's command", SLOW_TESTS),
+        tests_on_raft("slow-tests", "the tests that take too long for the README's command", SLOW_TESTS, 35),
         ignored_tests("sim-tests", "the simulation's regressions and injected bugs", " ".join(SIM_TESTS)),
         ignored_tests(
             "fault-tests", "fault injection detects what it should; PBFT replaces all members", " ".join(FAULT_TESTS)

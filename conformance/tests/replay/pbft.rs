@@ -72,6 +72,7 @@ macro_rules! change {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn each_rule_rejects_a_changed_run() {
     use PbftFact::*;
     let folder = tempfile::tempdir().unwrap();

@@ -154,6 +154,7 @@ fn a_cluster_that_has_grown_is_restored_offline_with_unchanged_files() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_refused_join_changes_nothing() {
     let site = Site::new(1, false);
     let _founder = site.founder(1);

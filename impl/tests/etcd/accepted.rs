@@ -142,6 +142,7 @@ async fn the_gateway_answers_below_v3beta() {
 /// Goal: calls that wait keep out no other call of their connection. Method: lease 1 holds many
 /// locks, and lease 2 waits for each.
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn a_holder_unlocks_over_the_connection_of_its_waiters() {
     const LOCKS: i64 = 1100;
     let ours = Alone::start(Protocol::Raft).await;

@@ -442,6 +442,7 @@ on_both_protocols! {
     #[ignore = "long tier"]
     one_connection_carries_a_thousand_calls_at_once,
     maintenance_tells_how_things_are,
+    #[ignore = "step slow-tests"]
     physical_compaction_waits_until_the_data_is_gone,
     a_message_that_is_too_large_is_refused_alone,
     a_client_that_stalls_is_let_go,

@@ -203,19 +203,19 @@ async fn answers_are_those_of_etcd(protocol: Protocol) {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd"]
+#[ignore = "step slow-tests"]
 async fn a_follower_answers_as_etcds() {
     answers_are_those_of_etcd_in(Protocol::Raft, Layout::Follower).await;
 }
 
 #[tokio::test]
-#[ignore = "needs etcd"]
+#[ignore = "step slow-tests"]
 async fn changing_members_answer_as_etcds() {
     answers_are_those_of_etcd_in(Protocol::Raft, Layout::Changing).await;
 }
 
 #[tokio::test]
-#[ignore = "needs etcd"]
+#[ignore = "step slow-tests"]
 async fn tls_and_users_change_no_answer() {
     answers_are_those_of_etcd_in(Protocol::Raft, Layout::Guarded).await;
 }

@@ -162,12 +162,13 @@ async fn round_trips(home: System) {
 }
 
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn random_histories_survive_snapshots() {
     round_trips(System::Roadstead).await;
 }
 
 #[tokio::test]
-#[ignore = "needs etcd"]
+#[ignore = "step slow-tests"]
 async fn random_histories_move_from_etcd_and_back() {
     round_trips(System::Etcd).await;
 }

@@ -343,6 +343,7 @@ async fn progress_requests_do_not_hold_up_a_watch_that_catches_up() {
 }
 
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn a_proxied_watch_receives_events_without_polling() {
     const EVENTS: usize = 20;
     let (nodes, proxy) = with_proxy().await;

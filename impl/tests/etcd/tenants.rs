@@ -95,6 +95,7 @@ async fn a_revocation_ends_streams_despite_a_stale_catalog(protocol: Protocol) {
 on_both_protocols! {
     #[ignore = "step slow-tests"]
     sessions_are_those_with_etcd,
+    #[ignore = "step slow-tests"]
     a_revocation_ends_streams_despite_a_stale_catalog,
 }
 

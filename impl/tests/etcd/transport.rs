@@ -129,6 +129,7 @@ fn streams(count: usize) -> impl Iterator<Item = u32> {
 
 /// They arrive together, as after a pause of the node, and outnumber each of its limits on streams.
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn cancelled_calls_leave_the_connection_open() {
     let nodes = start(patient(), 0).await;
     let cancel = |it| frame(RST_STREAM, 0, it, &[0, 0, 0, 8]);

@@ -409,6 +409,7 @@ on_both_protocols! {
     #[ignore = "step slow-tests"]
     watches_see_each_change_once_and_in_order,
     sessions_are_those_with_etcd,
+    #[ignore = "step slow-tests"]
     a_greedy_watcher_leaves_room_for_others,
     a_watcher_that_does_not_read_catches_up_in_small_responses,
     watches_that_resume_together_see_each_change_once,

@@ -28,6 +28,7 @@ fn assert_one_catalog(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_cluster_adopts_once_no_node_is_down_or_holds_the_version_and_moves_nothing() {
     let mut cluster = Cluster::new(&[1], "").without_catalog().start_steady();
     cluster.wait_until_connected();

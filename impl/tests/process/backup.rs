@@ -121,6 +121,7 @@ async fn a_restore_goes_on_after_its_command_and_its_leader_have_died() {
 }
 
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn neither_a_client_nor_two_members_replace_the_data_of_a_pbft_group() {
     let cluster = Cluster::pbft(&[9], "").start_steady();
     cluster.does("group add 1 --members 1,2,3 --consensus-protocol raft");
@@ -172,6 +173,7 @@ fn a_raft_group_is_restored_in_place_by_a_quorum() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_pbft_group_is_restored_in_place_only_by_three_owners() {
     let cluster = Cluster::pbft(&[1], "").start_steady();
     let order = Order::Replace { run: 1, begin: Begin { first: [1; 32], origin: None } };
@@ -214,6 +216,7 @@ fn a_group_that_is_created_for_a_restore_stays_closed_across_restarts() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn what_is_wrong_is_refused_before_anything_is_written() {
     let cluster = Cluster::new(&[1], "").start_steady();
     let (good, _) = saved(&cluster);
@@ -270,6 +273,7 @@ fn without_a_catalog_a_save_is_incomplete_while_a_node_is_down() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_cluster_that_starts_empty_leaves_the_archive_of_its_predecessor_alone() {
     let mut cluster =
         Cluster::new(&[1], "[backup]\nfolder = \"saved\"\ninterval_seconds = \"1s\"\nkeep = 2")

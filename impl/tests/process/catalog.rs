@@ -46,6 +46,7 @@ fn wait_until_paused(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn commands_take_ranges_and_name_what_blocks_them() {
     let cluster = with_key();
     assert!(cluster.does("group add 2..4 --replicas 1").contains("3 added"));
@@ -165,6 +166,7 @@ fn a_restore_into_an_empty_cluster_brings_the_catalog_back() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_catalog_from_an_old_backup_reports_newer_groups() {
     let cluster = with_key();
     let file = scratch(&cluster, "backup");
@@ -186,6 +188,7 @@ fn a_catalog_from_an_old_backup_reports_newer_groups() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_killed_command_cancels_nothing_and_a_removed_node_stays_out() {
     let mut cluster = with_key();
     grow(&mut cluster, "");
@@ -251,6 +254,7 @@ fn a_command_waits_for_a_hung_endpoint_only_once() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn the_advice_after_a_replacement_by_a_missing_node_works() {
     let mut cluster = with_key();
     let new = cluster.add_node("");

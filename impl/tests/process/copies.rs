@@ -35,6 +35,7 @@ pub(crate) fn restore(node: &Node, copy: &Path) {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn an_older_copy_catches_up_and_counts_again() {
     let mut cluster = Cluster::start(&[1, 2], "");
     let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(10)).started(20);
@@ -69,6 +70,7 @@ fn an_older_copy_catches_up_and_counts_again() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn an_older_copy_does_not_decide_without_those_who_know_more() {
     let mut cluster = Cluster::start(&[1], "");
     let group = kv(&cluster.client(Duration::from_secs(20)), 1);
@@ -188,6 +190,7 @@ pub(crate) fn undetectable_copy(node: &mut Node) -> std::path::PathBuf {
 
 /// Node 4 shares only a pbft group with the copy, and is the only one that can tell it.
 #[test]
+#[ignore = "step slow-tests"]
 fn one_word_fences_raft_groups_beside_a_pbft_group_and_over_a_restart() {
     let mut cluster = raft_beside_pbft(3, 4);
     cluster.does("kv put early data --group 1");
@@ -252,6 +255,7 @@ fn a_lost_disk_is_replaced_by_an_empty_one() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_damaged_group_comes_back_from_its_other_members() {
     let mut cluster = Cluster::start(&[1, 2], "");
     let mut load = Load::new(&cluster, &[1, 2], 4, Duration::from_secs(10)).started(50);
@@ -287,6 +291,7 @@ pub(crate) fn replace_disk(node: &mut Node) {
 /// Goal: a cluster in which two disks were replaced at some time takes new groups. Method: each
 /// member of the new group whose folder has forgotten something would ask the other one.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_new_group_needs_nobody_to_remember_it() {
     let mut cluster = Cluster::start(&[1], "");
     for id in [1, 2] {
@@ -331,11 +336,13 @@ fn add_to_the_files_after_losses(mut cluster: Cluster, lost: &[u32], protocol: &
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_group_in_the_files_starts_after_every_disk_was_replaced() {
     add_to_the_files_after_losses(Cluster::new(&[], ""), &[1, 2, 3], "raft");
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_pbft_group_in_the_files_needs_no_new_key_for_a_disk_replaced_earlier() {
     add_to_the_files_after_losses(Cluster::pbft(&[], ""), &[3, 4], "pbft");
 }

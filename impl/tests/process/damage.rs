@@ -40,6 +40,7 @@ fn on_data(command: &str, node: &Node, more: &[&str]) -> Output {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_flipped_bit_in_an_early_record_keeps_the_node_out_and_the_others_go_on() {
     let mut cluster = Cluster::start(&[1], "");
     let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5)).started(50);
@@ -134,6 +135,7 @@ fn a_torn_tail_is_reported_checked_and_cut() {
 /// What a power cut usually leaves: the last batch breaks off. It was never acknowledged, and the
 /// node cuts it off by itself.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_tail_that_breaks_off_needs_nobody() {
     let mut cluster = Cluster::start(&[1], "");
     let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(5)).started(50);
@@ -150,6 +152,7 @@ fn a_tail_that_breaks_off_needs_nobody() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn check_finds_a_state_that_is_older_than_the_log_and_damaged_small_files() {
     let mut cluster = Cluster::start(&[1], "[limits]\nsnapshot_keep_entries = 2\n");
     let data = cluster.node(1).data();

@@ -47,6 +47,7 @@ fn a_peer_is_connected_only_when_its_start_is_on_the_disk() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_leader_whose_disk_stalls_steps_down_and_catches_up_when_it_is_back() {
     let cluster = Embedded::start(timers());
     let mut load = cluster.load(4).started(50);

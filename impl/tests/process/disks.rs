@@ -10,6 +10,7 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{fs, time::Duration};
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_node_with_an_empty_disk_under_its_old_id_is_refused_until_the_old_disk_is_back() {
     let mut cluster = Cluster::start(&[1, 2], "");
     let mut load = Load::new(&cluster, &[1, 2], 2, Duration::from_secs(5)).started(20);

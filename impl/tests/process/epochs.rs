@@ -136,6 +136,7 @@ fn placement_moves_members_only_to_nodes_with_keys() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_group_that_some_founder_would_refuse_is_added_on_none() {
     let mut cluster = Cluster::pbft(&[1], "").start_steady();
     grow(&mut cluster, "");

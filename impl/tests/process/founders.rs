@@ -79,6 +79,7 @@ impl Founding for Cluster {
 
 /// With its disk, node 1 has lost the catalog too. It must not adopt a second one while it is alone.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_replaced_founder_is_found_by_its_peers_and_founds_nothing_meanwhile() {
     let mut cluster = Cluster::new(&[], "").without_founders().start_with_founder("");
     cluster.at(1, ADD).unwrap();
@@ -98,6 +99,7 @@ fn a_replaced_founder_is_found_by_its_peers_and_founds_nothing_meanwhile() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_wiped_founder_stays_fenced_until_it_is_replaced() {
     let mut cluster = Cluster::new(&[], "").start_with_founder(IN_FILE);
     cluster.grow_to(&[2, 3]);
@@ -153,6 +155,7 @@ fn diverged(others: &[u32]) -> Cluster {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_second_history_is_set_aside_in_a_backup() {
     let mut cluster = diverged(&[2, 3]);
     cluster.node(2).start();

@@ -101,6 +101,7 @@ fn an_offline_restore_skips_the_revisions_since_the_backup() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn an_online_restore_skips_the_revisions_since_the_backup() {
     for command in ["backup restore FILE", "kv restore FILE"] {
         restores(|cluster| {

@@ -143,6 +143,7 @@ fn kill_9_while_groups_are_added_and_removed_leaves_nothing_half_done() {
 /// The files still name the group: that must not keep a member from starting, and what the log says
 /// must work.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_removed_group_of_the_configuration_keeps_no_node_from_starting() {
     let mut cluster = Cluster::start(&[1, 9], "");
     let endpoints = cluster.endpoints().join(",");

@@ -97,6 +97,7 @@ fn headers_are_switched_node_by_node_under_load() {
 /// The way back, in case a NuRaft peer turns up: a node that was extended speaks legacy again, and
 /// its peers with it.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_node_goes_back_to_the_legacy_header() {
     let mut cluster = Cluster::new(&[0], "").without_founders();
     cluster.start_all();

@@ -131,6 +131,7 @@ fn flood_one_group(cluster: Cluster) {
 /// proxies between the nodes swallow what comes on the connections of now, and pass on what comes
 /// on new ones.
 #[test]
+#[ignore = "step slow-tests"]
 fn connections_that_die_in_silence_are_dialled_again() {
     let (links, mut cluster) = Links::cluster(&[1], "");
     cluster.start_all();

@@ -30,6 +30,7 @@ fn bench(cluster: &Cluster, target: &str, more: &[&str]) -> Value {
 /// Goal: the figures are the cluster's. Method: both protocols, with groups on several leaders; the
 /// nodes' own counters must have moved.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_cluster_is_measured_through_either_protocol() {
     let cluster = Cluster::new(&[1, 2, 3], "").start_steady();
     for (target, more) in
@@ -67,6 +68,7 @@ fn a_cluster_is_measured_through_either_protocol() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn the_leader_of_a_group_takes_its_requests() {
     let cluster = Cluster::start(&[1, 2], "");
     for group in [1, 2] {

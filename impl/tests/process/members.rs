@@ -139,6 +139,7 @@ fn every_goal_is_reached_whoever_is_killed() {
 
 /// Every second time it has deleted its data. `RETURNS=100` for a long run.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_node_is_removed_and_added_again_and_again() {
     let mut cluster = Cluster::start(&[1], SHORT_LOGS);
     let mut load = Load::new(&cluster, &[1], 2, PATIENCE);
@@ -158,6 +159,7 @@ fn a_node_is_removed_and_added_again_and_again() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_member_that_was_removed_while_it_was_away_leaves_and_stays_out() {
     for part in ["promote", "demote"] {
         let mut cluster = Cluster::start(&[1], "");
@@ -195,6 +197,7 @@ fn a_node_that_has_missed_its_removal_does_not_block_the_next() {
 
 /// It never founded the group, and the member that it replaced is dead.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_wiped_disk_under_its_old_id_is_refused_until_it_says_so() {
     let mut cluster = Cluster::start(&[1], "");
     cluster.node(3).kill();
@@ -269,6 +272,7 @@ fn a_node_that_met_the_wiped_disk_first_does_not_join_beside_it() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_learner_that_cannot_catch_up_holds_nobody_up_and_is_given_up() {
     let mut cluster = Cluster::start(&[1], "");
     let id = cluster.add_node("");
@@ -329,6 +333,7 @@ fn changes_that_would_stop_the_group_are_refused() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn the_survivor_with_the_newest_log_goes_on_and_lost_members_are_stopped() {
     let mut cluster = Cluster::start(&[1], "");
     (0..2).for_each(|_| cluster.grow(""));
@@ -363,6 +368,7 @@ fn raft_group_beside_pbft(nodes: usize) -> Cluster {
 
 /// Node 1 shares a PBFT group with node 4, and was down while that became a voter and the leader.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_member_follows_a_new_leader_on_the_word_of_an_old_member() {
     let mut cluster = raft_group_beside_pbft(4);
     cluster.node(1).kill();
@@ -552,6 +558,7 @@ fn a_joiner_without_the_data_serves_nobody_and_nobody_waits_for_it() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_group_is_recovered_while_the_nodes_that_lost_their_disks_run() {
     let mut cluster = Cluster::start(&[1], "");
     cluster.does("kv put kept yes");

@@ -46,6 +46,7 @@ fn cluster_id(cluster: &Cluster, node: u32) -> serde_json::Value {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_restored_quorum_serves_and_other_directories_have_no_effect() {
     let mut cluster = Cluster::new(&[1], "").start_steady();
     cluster.does("group add 2 --members 1,2 --consensus-protocol raft");

@@ -54,6 +54,7 @@ fn crowd_at(endpoint: &str) -> Vec<TcpStream> {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn clients_that_take_all_connections_take_no_file_of_the_databases() {
     let mut cluster = Cluster::new(&[1], "");
     cluster.nodes.iter_mut().for_each(|node| node.limit_open_files(OPEN_FILES));

@@ -114,6 +114,7 @@ impl Net {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_leader_that_one_follower_does_not_hear_goes_on() {
     let net = Net::start();
     let cuts = [(net.leader, net.followers[0])];
@@ -121,6 +122,7 @@ fn a_leader_that_one_follower_does_not_hear_goes_on() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_leader_that_does_not_hear_one_follower_goes_on() {
     let net = Net::start();
     let cuts = [(net.followers[0], net.leader)];
@@ -128,6 +130,7 @@ fn a_leader_that_does_not_hear_one_follower_goes_on() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_leader_that_nobody_hears_is_replaced() {
     let net = Net::start();
     let cuts = net.followers.map(|follower| (net.leader, follower));
@@ -137,6 +140,7 @@ fn a_leader_that_nobody_hears_is_replaced() {
 /// Its heartbeats arrive and keep the others quiet: only itself can find out that it cannot commit
 /// any more.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_leader_that_hears_nobody_steps_down() {
     let net = Net::start();
     let cuts = net.followers.map(|follower| (follower, net.leader));

@@ -24,6 +24,7 @@ const LONG_SILENCE: Duration = Duration::from_millis(1_500);
 const SHUTDOWN_MAX: Duration = Duration::from_millis(2_500);
 
 #[test]
+#[ignore = "step slow-tests"]
 fn sigterm_under_load_ends_with_0_and_loses_nothing() {
     let mut cluster = Cluster::start(&[1, 2], "");
     let mut load = Load::new(&cluster, &[1, 2], 128, Duration::from_secs(5)).started(200);

@@ -13,6 +13,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// Goal: a primary that does not answer costs writers some seconds, and no write. Method: each in
 /// turn dies when the one before is back.
 #[test]
+#[ignore = "step slow-tests"]
 fn primaries_that_die_are_replaced() {
     let mut cluster = Cluster::pbft(&[1], "");
     cluster.start_all();
@@ -32,6 +33,7 @@ fn primaries_that_die_are_replaced() {
 /// Goal: the view change goes on when the next primary is silent, too. Method: seven members, so
 /// that two may fail.
 #[test]
+#[ignore = "step slow-tests"]
 fn two_silent_primaries_in_a_row_are_passed_over() {
     let mut cluster = Cluster::pbft_of(7, &[1], "").start_steady();
     let mut load = Load::new(&cluster, &[1], 2, PATIENCE).started(10);
@@ -68,6 +70,7 @@ fn two_of_four_wait_for_a_third() {
 /// Goal: a member that was away for longer than the others' logs reach gets a state that a quorum
 /// signed, and takes part again: another one may go then.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_member_that_missed_more_than_the_logs_hold_gets_a_certified_state() {
     let small = "[limits]\nsnapshot_entries = 200\nsnapshot_keep_entries = 20";
     let mut cluster = Cluster::pbft(&[1], small);

@@ -129,6 +129,7 @@ fn a_thousand_groups_go_to_five_nodes_and_back_under_load() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn members_go_to_different_zones_and_no_move_costs_a_quorum() {
     let mut cluster = nodes(&["a", "A", "b", "c"]);
     refuses(

@@ -15,6 +15,7 @@ const GAP_MAX: Duration = Duration::from_secs(1);
 /// writers on three groups, with the timers of a node that nobody has configured; every node is
 /// told to stop, and started again. Run alone, with `--release -- --nocapture`, it measures.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_rolling_restart_costs_no_write() {
     let mut cluster = Cluster::new(&[1, 2, 3], "").steady();
     cluster.start_all();

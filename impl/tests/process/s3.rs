@@ -30,6 +30,7 @@ fn run(mock: &Mock, cluster: &Cluster, line: &str) -> Result<String, String> {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn every_command_takes_a_url() {
     let (mock, cluster) = (Mock::start(), Cluster::new(&[1, 2], "").start_steady());
     cluster.does("kv put order paid --group 1");
@@ -85,6 +86,7 @@ fn a_truncated_or_altered_object_is_neither_restored_nor_suggested() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn the_schedule_prunes_survives_a_failing_store_and_hides_its_credentials() {
     let (mock, mut cluster) = (Mock::start(), Cluster::new(&[1], ""));
     let credentials = cluster.nodes[0].folder.join("credentials");

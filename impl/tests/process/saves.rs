@@ -134,6 +134,7 @@ fn a_killed_save_keeps_the_old_file_and_a_lone_survivor_replaces_it() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn kv_save_survives_a_compaction_and_reports_a_full_target() {
     let cluster = Cluster::start(&[], "");
     add(&cluster, 1, "2");

@@ -156,6 +156,7 @@ fn a_follower_that_stalls_costs_no_memory() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn writes_go_on_beside_a_follower_with_a_slow_disk() {
     let cluster = Embedded::start(Timers::fast());
     let mut load = cluster.load(2);

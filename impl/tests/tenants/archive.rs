@@ -298,6 +298,7 @@ fn the_object_before_a_base_is_not_replaced_by_an_older_one() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn the_archive_of_a_purged_tenant_expires_and_pins_nothing_of_the_others() {
     let fixture = Fixture::start(1);
     let clients = ["stays", "idle", "expires", "erased"].map(|name| fixture.create(name, ""));

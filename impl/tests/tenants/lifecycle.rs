@@ -58,6 +58,7 @@ fn a_node_without_a_copy_of_the_catalog_denies_no_tenant() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn each_call_is_idempotent_and_in_effect_on_all_nodes_when_it_returns() {
     let f = Fixture::start(3);
     let client = f.anonymous().named("acme");

@@ -21,6 +21,7 @@ fn await_sample(fixture: &Fixture, node: u32, sample: &str) -> String {
 
 /// The only replica of `zeta` is on node 3, its client uses node 2, and the operator asks node 1.
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn a_full_tenant_is_a_notice_and_an_unavailable_one_is_a_problem() {
     let mut fixture = Fixture::start(3);
     let acme = fixture.create("acme", "--members 1 --days 3");

@@ -217,6 +217,7 @@ async fn a_tenants_certificate_needs_no_chain_and_gives_no_other_right() {
 }
 
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn every_form_of_a_clients_certificate_passes_the_same_checks() {
     use AlertDescription::{
         CertificateExpired, CertificateUnknown, DecryptError, UnknownCA, UnsupportedCertificate,

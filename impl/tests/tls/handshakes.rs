@@ -144,6 +144,7 @@ fn unidentified(address: SocketAddr) -> TcpStream {
 /// an answer. A node that computes handshakes between two frames answers all of it within a few
 /// turns.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_flood_of_handshakes_does_not_hold_up_peers() {
     run(async {
         let certificates = Certificates::new();

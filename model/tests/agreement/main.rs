@@ -48,7 +48,7 @@ fn replication_agrees() {
 }
 
 #[test]
-#[ignore = "needs TLC"]
+#[ignore = "step slow-tests"]
 fn a_crash_agrees() {
     agree(&CRASH);
 }
@@ -213,7 +213,7 @@ fn refused(change: Option<(&str, &str)>, build: Build) -> Refused {
 /// Goal: a model that reaches too little is seen, though each of its steps is allowed. Method:
 /// nobody hears a pre-vote of a second term.
 #[test]
-#[ignore = "needs TLC"]
+#[ignore = "step slow-tests"]
 fn a_model_that_reaches_too_little_is_seen() {
     fn deaf(params: &Params, state: &mut State, event: Event, out: &mut Vec<Effect>) {
         if !matches!(

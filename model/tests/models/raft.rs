@@ -49,6 +49,7 @@ fn small_models_are_exhausted() {
 /// Goal: no invariant holds for want of anything to break it. Method: walks in every kind of model
 /// see every reachability property.
 #[test]
+#[ignore = "step slow-tests"]
 fn everything_worth_to_be_seen_is_seen() {
     let mut missing: Vec<usize> = (0..SOMETIMES.len()).collect();
     for (scope, steps) in [
@@ -79,6 +80,7 @@ fn everything_worth_to_be_seen_is_seen() {
 /// Goal: the invariants hold in longer runs than the scopes', for other sizes and limits too.
 /// Method: walks under limits that are drawn small, so that windows fill and logs are compacted.
 #[test]
+#[ignore = "step slow-tests"]
 fn long_walks_keep_every_invariant_under_any_limits() {
     for seed in 0..24 {
         let mut dice = Dice(seed);

@@ -26,6 +26,7 @@ fn connected() -> [Reach; 4] {
 
 /// All nodes order their neighbours by one measure, so transfers cannot form a cycle.
 #[test]
+#[ignore = "step slow-tests"]
 fn nodes_compare_their_true_coverage_under_every_set_of_one_way_cuts() {
     let params = Params::new(&NODES, Limits::default()).unwrap();
     let (config, healthy) = (params.founders(), connected());

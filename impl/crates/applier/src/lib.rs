@@ -108,8 +108,6 @@ pub use roadstead_base::settings::CHUNK_BYTES_MAX;
 pub const VIEWS_MAX: usize = 8;
 /// A view that nobody has read for so long is given back.
 pub const VIEW_IDLE_MAX: Duration = Duration::from_secs(60);
-/// No longer a limit: a view that is being read does not expire.
-pub const VIEW_AGE_MAX: Duration = Duration::from_secs(3600);
 /// Chunks behind the newest that a receiver may ask for again; an older one ends the transfer.
 pub const RESUME_CHUNKS_MAX: usize = 256;
 /// Keys that are deleted in one piece.

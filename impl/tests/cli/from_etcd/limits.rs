@@ -5,6 +5,7 @@ use roadstead_harness::{admin, cluster::until};
 use serde_json::json;
 
 #[test]
+#[ignore = "step slow-tests"]
 fn members_with_different_limits_hold_the_same_data() {
     let (_dir, [a, b, raised]) = Member::several(["a", "b", "c"]);
     let all = [&a, &b, &raised];

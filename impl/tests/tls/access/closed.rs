@@ -164,6 +164,7 @@ async fn walk(group: Group, has_token: bool) {
 }
 
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn the_rule_holds_for_each_caller_action_and_interface() {
     walk(Group::Default, false).await;
 }

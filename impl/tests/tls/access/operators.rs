@@ -222,6 +222,7 @@ async fn the_root_of_another_group_is_no_operator() {
 /// group when it has no quorum; the log warns of open peers and holds no secret. Method: two nodes,
 /// of which the second is lost.
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn root_uses_the_commands_and_repairs_the_group_of_the_users() {
     let (folder, [first, second]) =
         (tempfile::tempdir().unwrap(), [(); 2].map(|()| free_address()));

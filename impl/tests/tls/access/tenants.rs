@@ -186,6 +186,7 @@ fn is_for_applications(rule: &str) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn an_applications_certificate_is_no_operator_beside_tenants_even_as_root() {
     let (site, secrets) = Site::with_neighbour(Demands::STRICT).await;
     let (shop, data) = (site.caller(Some("shop")).await, &secrets[1..2]);

@@ -225,6 +225,7 @@ async fn the_table_holds_with_certificates() {
 }
 
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn an_operator_of_the_catalog_is_not_a_user() {
     let site = Site::start(Some(Demands::STRICT), |_| {}).await;
     let site = site.with_operators().await.with_users().await;

@@ -113,6 +113,7 @@ fn most_catalogs(checks_again: bool) -> usize {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn concurrent_starts_crashes_and_a_joining_node_give_exactly_one_catalog() {
     assert_eq!(most_catalogs(true), 1);
     assert_eq!(most_catalogs(false), 2, "the search finds the race that `may_adopt` closes");

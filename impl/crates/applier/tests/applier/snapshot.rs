@@ -4,7 +4,7 @@ use crate::support::*;
 use proptest::prelude::*;
 use roadstead_applier::{
     Chunk, Failure, Gone, Job, Outcome, RESUME_CHUNKS_MAX, Refusal, StateEpoch, TransferId,
-    VIEW_AGE_MAX, VIEW_IDLE_MAX, VIEWS_MAX, Work,
+    VIEW_IDLE_MAX, VIEWS_MAX, Work,
 };
 use roadstead_spec::{EntryId, NodeId};
 use roadstead_store::memory::Survivors;
@@ -279,15 +279,16 @@ fn views_are_bounded_in_number_and_time() {
         Err(Gone::Unknown),
         "given back by a turn's end"
     );
-    while from.now + VIEW_IDLE_MAX <= VIEW_AGE_MAX {
+    let long = 60 * VIEW_IDLE_MAX;
+    while from.now + VIEW_IDLE_MAX <= long {
         from.now += VIEW_IDLE_MAX - Duration::from_secs(1);
         read_chunk(&mut from, transfer(1), sequence).unwrap();
         sequence += 1;
     }
-    from.now = VIEW_AGE_MAX;
+    from.now = long;
     read_chunk(&mut from, transfer(1), sequence).expect("a view that is being read stays");
     from.now += VIEW_IDLE_MAX;
-    let age = VIEW_AGE_MAX + VIEW_IDLE_MAX;
+    let age = long + VIEW_IDLE_MAX;
     assert_eq!(read_chunk(&mut from, transfer(1), sequence), Err(Gone::TooOld(age)));
     assert_eq!(from.applier.background_due(), None, "no view is left");
 }

@@ -136,6 +136,7 @@ fn keys_that_a_command_touches_are_bounded() {
 /// Goal: a command that asks for it may touch as many keys as the limit says, in each way, and not
 /// one more. One that does not ask is refused where stored logs have it refused.
 #[test]
+#[ignore = "step slow-tests"]
 fn the_limit_on_keys_is_exact() {
     let mut member = Member::default();
     member.propose(&Request::Lease(LeaseRequest::Grant { id: 1, ttl: 60 })).unwrap();

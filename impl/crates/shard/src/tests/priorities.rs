@@ -162,6 +162,7 @@ fn priority_0_replaces_a_voter_that_wins_elections_and_never_commits() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_leader_does_not_yield_to_a_candidate_that_has_just_failed() {
     let never_wins = &["RequestVoteResponse"][..];
     let never_commits = &["AppendEntriesResponse", "HeartbeatResponse"][..];

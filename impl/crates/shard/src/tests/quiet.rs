@@ -245,6 +245,7 @@ fn a_primary_that_sleeps_through_a_request_is_replaced() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn the_groups_of_a_dead_node_wake_in_portions_and_elect() {
     let mut cluster = Cluster::new(1_500, 1, 10, 7);
     cluster.elect(1_500, 30_000);

@@ -42,6 +42,7 @@ fn write(cluster: &mut Cluster, leader: NodeId) {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_slow_node_hands_over_its_sleeping_groups_at_a_bounded_pace() {
     // It finds out as a leader, or as a follower.
     for (groups, leader) in [(1_500, SLOW), (60, NODES[1])] {

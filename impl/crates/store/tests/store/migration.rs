@@ -129,6 +129,7 @@ fn interrupt_everywhere(original: &Path, has_small_batches: bool) {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn a_migration_survives_a_crash_at_every_step() {
     let fixture = Fixture::new(0);
     fixture.append(13, vec![7; 8 << 10]); // fills the first segment of the copy

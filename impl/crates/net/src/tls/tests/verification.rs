@@ -72,6 +72,7 @@ fn connects(client: &Arc<ClientConfig>, server: &Credentials) -> bool {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn every_verifier_enforces_the_constraints_of_every_ca() {
     let (good, dir) = (Chain::new(&[Plain, Plain]), TempDir::new().unwrap());
     for (shape, chain) in &chains() {
