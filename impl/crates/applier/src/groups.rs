@@ -9,28 +9,24 @@ use crate::{
     transfer_error::Refusal,
 };
 use roadstead_store::prefix::Local;
-use std::{collections::BTreeMap, ops::Deref};
+use std::ops::Deref;
 
 #[derive(Default)]
 pub(super) struct Groups {
-    /// Boxed, since the nodes of a tree that grows in order stay half empty.
-    here: BTreeMap<Local, Box<Group>>,
+    /// By local number. A tree would cost each job several cache misses.
+    here: Vec<Option<Box<Group>>>,
     /// Groups with queued entries, in the order of their turn.
     pub(super) busy: Vec<Local>,
 }
 
 impl Groups {
-    pub(super) fn len(&self) -> usize {
-        self.here.len()
-    }
-
     /// The group with this number, of any incarnation.
     pub(super) fn get(&self, local: Local) -> Option<&Group> {
-        self.here.get(&local).map(Box::as_ref)
+        self.here.get(local.0 as usize)?.as_deref()
     }
 
     pub(super) fn get_mut(&mut self, local: Local) -> Option<&mut Group> {
-        self.here.get_mut(&local).map(Box::as_mut)
+        self.here.get_mut(local.0 as usize)?.as_deref_mut()
     }
 
     /// The group, if it is open in this incarnation.
@@ -52,15 +48,17 @@ impl Groups {
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Group> {
-        self.here.values_mut().map(Box::as_mut)
+        self.here.iter_mut().flatten().map(Box::as_mut)
     }
 
     pub(super) fn insert(&mut self, group: Box<Group>) {
-        self.here.insert(group.key.local, group);
+        let place = group.key.local.0 as usize;
+        self.here.resize_with(self.here.len().max(place + 1), || None);
+        self.here[place] = Some(group);
     }
 
     pub(super) fn remove(&mut self, local: Local) -> Option<Box<Group>> {
-        self.here.remove(&local)
+        self.here.get_mut(local.0 as usize)?.take()
     }
 
     /// What a sync means for the reception that waited for it, unless that was thrown away

@@ -1,8 +1,10 @@
-//! An engine that reads through to another, and keeps its own writes in memory.
+//! Changes in memory that cover stored data: as a view, and as an engine that never writes.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use roadstead_env::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
+use roadstead_env::engine::{
+    Batch, Change, Cursor, Durability, Engine, EngineError, Read, Space, Visit,
+};
 use std::{
     cmp::Ordering,
     collections::BTreeMap,
@@ -11,19 +13,28 @@ use std::{
 };
 
 type Key = (Space, Bytes);
-/// `None` is a deletion.
-type Changes = BTreeMap<Key, Option<Bytes>>;
 
-/// Nobody else may write to `base`.
+/// `base` as it would be after `changes`.
 #[derive(Debug)]
-pub(crate) struct Overlay {
-    base: Arc<dyn Engine>,
-    changes: Mutex<Arc<Changes>>,
+pub(crate) struct Covered<R: ?Sized> {
+    pub(crate) base: Arc<R>,
+    /// `None` is a deletion.
+    pub(crate) changes: Arc<BTreeMap<Key, Option<Bytes>>>,
 }
+
+impl<R: ?Sized> Clone for Covered<R> {
+    fn clone(&self) -> Self {
+        Self { base: Arc::clone(&self.base), changes: Arc::clone(&self.changes) }
+    }
+}
+
+/// Nobody else may write to its base.
+#[derive(Debug)]
+pub(crate) struct Overlay(Mutex<Covered<dyn Engine>>);
 
 impl Overlay {
     pub(crate) fn new(base: Arc<dyn Engine>) -> Self {
-        Self { base, changes: Mutex::default() }
+        Self(Mutex::new(Covered { base, changes: Arc::default() }))
     }
 }
 
@@ -62,15 +73,14 @@ fn merge<'a>(
     Ok(())
 }
 
-impl Read for Overlay {
+impl<R: Read + ?Sized> Read for Covered<R> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let changed = self.changes.lock().get(&(space, Bytes::copy_from_slice(key))).cloned();
+        let changed = self.changes.get(&(space, Bytes::copy_from_slice(key))).cloned();
         changed.map_or_else(|| self.base.get(space, key), Ok)
     }
 
     fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
-        let all = Arc::clone(&self.changes.lock());
-        let changes = all.range(bounds(space, &range));
+        let changes = self.changes.range(bounds(space, &range));
         merge(changes, Ordering::Greater, visit, |it| self.base.scan(space, range, it))
     }
 
@@ -80,15 +90,38 @@ impl Read for Overlay {
         range: Range<&[u8]>,
         visit: Visit<'_>,
     ) -> Result<(), EngineError> {
-        let all = Arc::clone(&self.changes.lock());
-        let changes = all.range(bounds(space, &range)).rev();
+        let changes = self.changes.range(bounds(space, &range)).rev();
         merge(changes, Ordering::Less, visit, |it| self.base.scan_back(space, range, it))
+    }
+
+    fn detach(&self, space: Space, range: Range<&[u8]>) -> Option<Cursor> {
+        let is_unchanged = self.changes.range(bounds(space, &range)).next().is_none();
+        is_unchanged.then(|| self.base.detach(space, range))?
+    }
+}
+
+impl Read for Overlay {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        self.snapshot().get(space, key)
+    }
+
+    fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
+        self.snapshot().scan(space, range, visit)
+    }
+
+    fn scan_back(
+        &self,
+        space: Space,
+        range: Range<&[u8]>,
+        visit: Visit<'_>,
+    ) -> Result<(), EngineError> {
+        self.snapshot().scan_back(space, range, visit)
     }
 }
 
 impl Engine for Overlay {
     fn commit(&self, batch: Batch, _: Durability) -> Result<(), EngineError> {
-        Arc::make_mut(&mut self.changes.lock()).extend(batch.changes.into_iter().map(
+        Arc::make_mut(&mut self.0.lock().changes).extend(batch.changes.into_iter().map(
             |it| match it {
                 Change::Put(space, key, value) => ((space, key), Some(value)),
                 Change::Delete(space, key) => ((space, key), None),
@@ -102,8 +135,7 @@ impl Engine for Overlay {
     }
 
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
-        let changes = Mutex::new(Arc::clone(&self.changes.lock()));
-        Box::new(Self { base: Arc::clone(&self.base), changes })
+        Box::new(self.0.lock().clone())
     }
 }
 

@@ -9,6 +9,7 @@
     reason = "the simulation replaces this engine"
 )]
 
+mod deferred;
 mod files;
 mod garbage;
 mod mover;
@@ -133,18 +134,21 @@ impl Engine for StateEngine {
     }
 
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
-        Box::new(self.writer.view())
+        Box::new(self.writer.snapshot())
     }
 }
 
 impl Read for StateEngine {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        if deferred::contains(key) {
+            return self.writer.snapshot().get(space, key);
+        }
         let value = check_space(space).and_then(|()| self.writer.files.state.get(key));
         Ok(value.map_err(self.failed("read"))?.map(Bytes::from))
     }
 
     fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
-        self.writer.view().scan(space, range, visit)
+        self.writer.view_of(&range).scan(space, range, visit)
     }
 
     fn scan_back(
@@ -153,7 +157,7 @@ impl Read for StateEngine {
         range: Range<&[u8]>,
         visit: Visit<'_>,
     ) -> Result<(), EngineError> {
-        self.writer.view().scan_back(space, range, visit)
+        self.writer.view_of(&range).scan_back(space, range, visit)
     }
 }
 

@@ -57,10 +57,7 @@ pub struct Applier {
 
 impl std::fmt::Debug for Applier {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Applier")
-            .field("engine", &self.engine)
-            .field("groups", &self.groups.len())
-            .finish_non_exhaustive()
+        f.debug_struct("Applier").field("engine", &self.engine).finish_non_exhaustive()
     }
 }
 

@@ -57,6 +57,8 @@ impl Files {
         }
         let database = Database::builder(path)
             .cache_size(sizes.state_cache)
+            // Only the writer may seal a memtable.
+            .max_journaling_size(u64::MAX)
             .max_cached_files(Some(CACHED_FILES))
             .worker_threads_unchecked(workers as usize)
             .with_compaction_filter_factories(Arc::new(|_| Some(Arc::new(Mover))))

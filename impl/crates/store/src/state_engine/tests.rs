@@ -2,14 +2,20 @@ use super::*;
 use fjall::AbstractTree;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_base::memory::SEALED_MEMTABLES_MAX;
+use roadstead_env::engine::cursor;
 use std::{
     collections::BTreeMap,
     fs,
     ops::ControlFlow,
-    sync::atomic::{AtomicBool, Ordering::SeqCst},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
     time::Instant,
 };
 use tempfile::{TempDir, tempdir};
+
+const RECORD: u8 = crate::prefix::Purpose::StateApplied as u8;
 
 pub(super) fn open(dir: &Path) -> StateEngine {
     StateEngine::open(dir, Databases::default()).unwrap()
@@ -94,9 +100,9 @@ pub(super) fn settle(engine: &StateEngine) {
 #[test]
 fn views_equal_a_map_across_flushes_compactions_and_restarts() {
     let (dir, mut map, mut rng) = (tempdir().unwrap(), BTreeMap::new(), StdRng::seed_from_u64(1));
-    // Some keys differ only in trailing zeros.
+    // Some keys differ only in trailing zeros, and a third are deferred.
     let key = |rng: &mut StdRng| {
-        let mut key = vec![1; [1, 31][rng.random_range(0..2)]];
+        let mut key = vec![RECORD - 1 + rng.random_range(0..3); [1, 31][rng.random_range(0..2)]];
         key.extend((0..rng.random_range(0..4)).map(|_| [0, 1, 0xff][rng.random_range(0..3)]));
         key
     };
@@ -118,13 +124,16 @@ fn views_equal_a_map_across_flushes_compactions_and_restarts() {
         }
         views.push((Box::new(engine), map.clone()));
         for (view, map) in views {
+            let view = Arc::<dyn Read + Send + Sync>::from(view);
             for (key, value) in &map {
                 assert_eq!(view.get(Space::State, key).unwrap(), *value);
             }
-            for range in [vec![]..vec![2], key(&mut rng)..key(&mut rng)] {
+            for range in [vec![]..vec![0xff], key(&mut rng)..key(&mut rng)] {
                 let live = map.iter().filter_map(|(key, it)| Some((key.clone(), it.clone()?)));
                 let mut expected = Vec::from_iter(live.filter(|(key, _)| range.contains(key)));
                 assert_eq!(scan(&*view, &range.start..&range.end, false), expected);
+                let cursor = cursor(Arc::clone(&view), Space::State, &range.start..&range.end);
+                assert!(cursor.map(|it| it.unwrap().1).eq(expected.iter().map(|it| &it.1)));
                 expected.reverse();
                 assert_eq!(scan(&*view, &range.start..&range.end, true), expected);
             }
@@ -140,17 +149,16 @@ fn a_view_never_shows_a_part_of_a_batch() {
         // Each batch fills a memtable, so that flushes end during the next one.
         threads.spawn(|| {
             for round in 0..40 {
-                commit(
-                    &engine,
-                    (0..2_000_u16).map(|it| (it.to_be_bytes(), Some(vec![round].into()))),
-                );
+                let keys = (0..2_000_u16).map(u16::to_be_bytes).chain([[RECORD, 0]]);
+                commit(&engine, keys.map(|key| (key, Some(vec![round].into()))));
             }
             is_done.store(true, SeqCst);
         });
         while !is_done.load(SeqCst) {
             let view = engine.snapshot();
-            let [last, first] = [1_999_u16, 0].map(|it| view.get(Space::State, &it.to_be_bytes()));
-            assert_eq!(first.unwrap(), last.unwrap());
+            let keys = [1_999_u16.to_be_bytes(), [0, 0], [RECORD, 0]];
+            let [last, first, record] = keys.map(|it| view.get(Space::State, &it).unwrap());
+            assert_eq!((&first, &first), (&last, &record));
         }
     });
 }
@@ -178,6 +186,31 @@ fn a_crash_keeps_what_was_synced_whatever_the_journal_holds() {
     }
     drop(engine);
     assert_eq!(keys(&open(dir.path())), "bc", "a stop syncs");
+}
+
+#[test]
+fn a_crash_keeps_data_and_records_of_the_same_batch() {
+    let dir = tempdir().unwrap();
+    let engine = open_small(dir.path());
+    let after_crash = || {
+        let image = killed(dir.path());
+        let engine = open(image.path());
+        [0, RECORD].map(|key| engine.get(Space::State, &[key]).unwrap().map(|it| it[0]))
+    };
+    for round in 0..8 {
+        commit(
+            &engine,
+            [(0, 12 << 10), (RECORD, 1)].map(|(key, size)| ([key], Some(vec![round; size].into()))),
+        );
+        until(|| engine.writer.files.state.sealed_memtable_count() == 0);
+        let [data, record] = after_crash();
+        assert!(data == record && (round < 3 || data.is_some()), "{round}: {data:?}, {record:?}");
+    }
+    engine.sync().unwrap();
+    commit(&engine, [([RECORD], Some(vec![9].into()))]);
+    assert_eq!(engine.writer.view().get(Space::State, &[RECORD]).unwrap().unwrap()[0], 7);
+    engine.sync().unwrap();
+    assert_eq!(after_crash(), [Some(7), Some(9)]);
 }
 
 #[test]

@@ -8,10 +8,7 @@ use roadstead_env::engine::{Cursor, EngineError, Read, Space, Visit};
 use std::{ops::Range, path::PathBuf, sync::Arc};
 
 /// The database at one moment. While it exists, fjall keeps every later memtable and table.
-#[derive(Clone)]
-pub(super) struct View(Arc<Inner>);
-
-struct Inner {
+pub(super) struct View {
     snapshot: Snapshot,
     reader: Arc<Reader>,
 }
@@ -32,25 +29,24 @@ impl Reader {
 impl View {
     /// No commit may be running: a flush or compaction that ends during one makes fjall show the
     /// part of its batch that is written so far.
-    pub(super) fn new(files: &Files, reader: &Arc<Reader>) -> Self {
-        Self(Arc::new(Inner { snapshot: files.database.snapshot(), reader: Arc::clone(reader) }))
+    pub(super) fn new(files: &Files, reader: &Arc<Reader>) -> Arc<Self> {
+        Arc::new(Self { snapshot: files.database.snapshot(), reader: Arc::clone(reader) })
     }
 
     /// The items of a range. Unlike an iterator of the snapshot, this keeps only the memtables and
     /// tables that exist now, so a slow reader does not hold all later writes in memory.
     fn items(&self, range: Range<&[u8]>) -> impl DoubleEndedIterator<Item: Guard> + Send + use<> {
-        let Inner { snapshot, reader } = &*self.0;
         let range = range.start..range.end.max(range.start);
-        reader.state.tree.range(range, snapshot.seqno(), None)
+        self.reader.state.tree.range(range, self.snapshot.seqno(), None)
     }
 
     /// Keeps the files of this moment from being deleted, and reads none of them.
-    pub(super) fn into_files(self) -> impl Sized {
+    pub(super) fn into_files(self: Arc<Self>) -> impl Sized {
         self.items(RESERVED_KEY..RESERVED_KEY)
     }
 
     /// The length of every key and of its value. It reads no blob.
-    pub(super) fn into_sizes(self) -> impl Iterator<Item = fjall::Result<(usize, u32)>> {
+    pub(super) fn into_sizes(self: Arc<Self>) -> impl Iterator<Item = fjall::Result<(usize, u32)>> {
         let all = || self.items(&[0]..RESERVED_KEY);
         // An item yields either its key or its size.
         all().zip(all()).map(|(key, value)| Ok((key.key()?.len(), value.size()?)))
@@ -71,17 +67,17 @@ impl View {
             }
             Ok(())
         });
-        visited.map_err(|source| error("scan", &self.0.reader.dir, source))
+        visited.map_err(|source| error("scan", &self.reader.dir, source))
     }
 
     fn range(&self, range: Range<&[u8]>) -> fjall::Iter {
-        self.0.snapshot.range(&self.0.reader.state, range.start..range.end.max(range.start))
+        self.snapshot.range(&self.reader.state, range.start..range.end.max(range.start))
     }
 }
 
 impl Read for View {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let Inner { snapshot, reader } = &*self.0;
+        let Self { snapshot, reader } = self;
         let value = check_space(space).and_then(|()| snapshot.get(&reader.state, key));
         Ok(value.map_err(|source| error("read", &reader.dir, source))?.map(Bytes::from))
     }
@@ -101,7 +97,7 @@ impl Read for View {
 
     fn detach(&self, space: Space, range: Range<&[u8]>) -> Option<Cursor> {
         check_space(space).ok()?;
-        let reader = Arc::clone(&self.0.reader);
+        let reader = Arc::clone(&self.reader);
         Some(Box::new(self.items(range).map(move |item| {
             let (key, value) =
                 item.into_inner().map_err(|it| error("scan", &reader.dir, it.into()))?;

@@ -1,20 +1,23 @@
 //! Commits and syncs, and decides when a memtable is sealed. fjall's workers flush it.
 
 use super::{
-    RESERVED_KEY,
+    RESERVED_KEY, deferred,
     files::{Files, discard_journals},
     garbage::Written,
     view::{Reader, View},
 };
+use crate::overlay::Covered;
+use bytes::Bytes;
 use fjall::{OwnedWriteBatch, PersistMode};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::memory::SEALED_MEMTABLES_MAX;
 use roadstead_env::{
     Instant,
-    engine::{Batch, Change, Space},
+    engine::{Batch, Change, Read},
     random, worker,
 };
 use std::{
+    ops::Range,
     sync::{
         Arc, Weak,
         atomic::{AtomicU64, Ordering::SeqCst},
@@ -23,7 +26,7 @@ use std::{
 };
 
 /// What a change takes in a memtable besides its key and value.
-const CHANGE_OVERHEAD: u64 = 96;
+const CHANGE_OVERHEAD: usize = 112;
 /// A smaller memtable is not worth a table of its own.
 const EARLY_FLUSH_BYTES: u64 = 4 << 20;
 /// With so many uncompacted tables, a sync waits. It leaves room for full memtables.
@@ -38,8 +41,9 @@ const READERS_WAIT: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(1);
 
 pub(super) struct Writer {
-    /// The database after the last commit. Readers take it without waiting for the next one.
-    latest: Mutex<View>,
+    /// The database after the last commit, with the [`deferred`] records. Readers take it without
+    /// waiting for the next one.
+    latest: Mutex<Covered<View>>,
     pub(super) files: Files,
     /// Held during a commit.
     active: Mutex<Active>,
@@ -59,6 +63,7 @@ pub(super) struct Writer {
 struct Active {
     /// The size at which the memtable is sealed.
     seal_bytes: u64,
+    deferred_bytes: u64,
     written: Written,
     reader: Arc<Reader>,
     /// The earlier ones that may still be in use.
@@ -74,12 +79,14 @@ impl Writer {
     pub(super) fn new(files: Files, memtable_bytes_max: u64) -> Self {
         let active = Active {
             seal_bytes: seal_bytes(memtable_bytes_max),
+            deferred_bytes: 0,
             written: Written::default(),
             reader: Reader::new(&files),
             former_readers: Vec::new(),
         };
+        let base = View::new(&files, &active.reader);
         Self {
-            latest: Mutex::new(View::new(&files, &active.reader)),
+            latest: Mutex::new(Covered { base, changes: Arc::default() }),
             files,
             active: Mutex::new(active),
             memtable_bytes_max,
@@ -91,35 +98,72 @@ impl Writer {
         }
     }
 
-    pub(super) fn view(&self) -> View {
+    /// Lacks the deferred records.
+    pub(super) fn view(&self) -> Arc<View> {
+        Arc::clone(&self.latest.lock().base)
+    }
+
+    /// Has the deferred records, which the next commit copies if this still exists.
+    pub(super) fn snapshot(&self) -> Covered<View> {
         self.latest.lock().clone()
     }
 
-    pub(super) fn commit(&self, batch: Batch) -> fjall::Result<()> {
+    pub(super) fn view_of(&self, range: &Range<&[u8]>) -> Arc<dyn Read> {
+        if deferred::overlaps(range) { Arc::new(self.snapshot()) } else { self.view() }
+    }
+
+    pub(super) fn commit(&self, mut batch: Batch) -> fjall::Result<()> {
         let mut active = self.active.lock();
         if self.active_bytes.load(SeqCst) > active.seal_bytes {
             self.await_compactions(NEW_TABLES_BEFORE_COMMIT)?;
             self.seal(&mut active)?;
         }
         let bytes = active.written.add(&batch);
-        self.write(&active, batch, bytes)?;
+        let is_record = |(Change::Put(_, key, _) | Change::Delete(_, key)): &mut Change| {
+            deferred::contains(key)
+        };
+        let records = batch.changes.extract_if(.., is_record).collect();
+        let changes = batch.changes.into_iter().map(|change| match change {
+            Change::Put(_, key, value) => (key, Some(value)),
+            Change::Delete(_, key) => (key, None),
+        });
+        let mut latest = self.write(&active, changes)?;
+        deferred::add(&mut latest, &mut active.deferred_bytes, records);
+        drop(latest);
         self.committed.fetch_add(bytes, SeqCst);
+        if active.deferred_bytes > deferred::BYTES_MAX {
+            self.write_deferred(&mut active)?;
+        }
         Ok(())
     }
 
-    fn write(&self, active: &Active, batch: Batch, bytes: u64) -> fjall::Result<()> {
-        let (Files { database, state, .. }, count) = (&self.files, batch.changes.len());
-        let mut write = OwnedWriteBatch::with_capacity(database.clone(), count);
-        for change in batch.changes {
-            match change {
-                Change::Put(_, key, value) => write.insert(state, key, value),
-                Change::Delete(_, key) => write.remove(state, key),
+    /// Puts or deletes keys in the memtable. Readers see that when the caller drops the guard.
+    fn write(
+        &self,
+        active: &Active,
+        changes: impl ExactSizeIterator<Item = (Bytes, Option<Bytes>)>,
+    ) -> fjall::Result<MutexGuard<'_, Covered<View>>> {
+        let (Files { database, state, .. }, mut bytes) = (&self.files, 0);
+        let mut write = OwnedWriteBatch::with_capacity(database.clone(), changes.len());
+        for (key, value) in changes {
+            bytes += key.len() + value.as_ref().map_or(0, Bytes::len) + CHANGE_OVERHEAD;
+            match value {
+                Some(value) => write.insert(state, key, value),
+                None => write.remove(state, key),
             }
         }
         write.commit()?;
-        self.active_bytes.fetch_add(bytes + count as u64 * CHANGE_OVERHEAD, SeqCst);
-        let view = View::new(&self.files, &active.reader);
-        drop(std::mem::replace(&mut *self.latest.lock(), view));
+        self.active_bytes.fetch_add(bytes as u64, SeqCst);
+        let (view, mut latest) = (View::new(&self.files, &active.reader), self.latest.lock());
+        latest.base = view;
+        Ok(latest)
+    }
+
+    fn write_deferred(&self, active: &mut Active) -> fjall::Result<()> {
+        let records = self.snapshot().changes;
+        let changes = records.iter().map(|((_, key), value)| (key.clone(), value.clone()));
+        self.write(active, changes)?.changes = Arc::default();
+        active.deferred_bytes = 0;
         Ok(())
     }
 
@@ -127,6 +171,7 @@ impl Writer {
     fn seal(&self, active: &mut Active) -> fjall::Result<()> {
         let state = &self.files.state;
         self.wait_until(|| state.sealed_memtable_count() < SEALED_MEMTABLES_MAX)?;
+        self.write_deferred(active)?;
         self.peak_bytes.fetch_max(self.bytes(), SeqCst);
         // Before the flush, which begins by syncing the journal.
         discard_journals(&self.files.dir)?;
@@ -139,7 +184,9 @@ impl Writer {
     }
 
     pub(super) fn sync(&self) -> fjall::Result<()> {
-        if self.active_bytes.load(SeqCst) > 0 {
+        // In this order, since the records may move to the memtable meanwhile.
+        let has_deferred = !self.latest.lock().changes.is_empty();
+        if has_deferred || self.active_bytes.load(SeqCst) > 0 {
             // Without the lock, so that commits go on meanwhile.
             self.await_compactions(NEW_TABLES_BEFORE_SYNC)?;
             self.wait_until(|| self.files.state.sealed_memtable_count() < SEALED_MEMTABLES_MAX)?;
@@ -152,9 +199,7 @@ impl Writer {
     /// Syncs, and deletes the memtables and files that were replaced before and have no reader.
     /// fjall does that when it seals a memtable, for what is older than the last commit.
     pub(super) fn release(&self) -> fjall::Result<()> {
-        let mut batch = Batch::default();
-        batch.delete(Space::State, RESERVED_KEY);
-        self.write(&self.active.lock(), batch, 0)?;
+        drop(self.write(&self.active.lock(), [(RESERVED_KEY.into(), None)].into_iter())?);
         self.sync()
     }
 
@@ -166,7 +211,7 @@ impl Writer {
             Arc::downgrade(&std::mem::replace(&mut active.reader, Reader::new(&self.files)));
         active.former_readers.retain(|it| it.strong_count() > 0);
         active.former_readers.push(former);
-        self.write(&active, Batch::default(), 0)?;
+        drop(self.write(&active, std::iter::empty())?);
         let (readers, begun) = (active.former_readers.clone(), Instant::now());
         drop(active);
         let have_ended = || readers.iter().all(|it| it.strong_count() == 0);
