@@ -8,10 +8,11 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, chdir, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+import api_server
 import servers
 from tenants import (
     ETCD_FIRST_PORT,
@@ -28,6 +29,8 @@ from tenants import (
 )
 
 NEIGHBOURS = int(os.environ.get("NEIGHBOURS", 30))
+KUBERNETES_NEIGHBOURS = 100
+API_PORTS = (28201, 28202)
 ETCD_PORTS = range(ETCD_FIRST_PORT, ETCD_FIRST_PORT + 3)
 COMMANDS = ["status", "tenant list", "tenant show t1", "tenant set t1 --rate 500", "group list"]
 
@@ -126,6 +129,27 @@ def spread() -> Iterator[Row]:
     yield Row(f"puts spread over {TENANTS:,} tenants", *medians)
 
 
+def kubernetes() -> Iterator[Row]:
+    """A table without CPU times, because ours would include the neighbours'."""
+    with both("kubernetes") as (cluster, etcd), chdir(cluster.directory), ExitStack() as stack:
+        cluster.create("wide", cluster.ports[0])
+        ours, theirs = API_PORTS
+        stack.enter_context(api_server.serving(ours, cluster.ports, cluster.directory / "wide"))
+        stack.enter_context(api_server.serving(theirs, ETCD_PORTS, cluster.tls))
+        stack.enter_context(load("light", *cluster.create_many(KUBERNETES_NEIGHBOURS)))
+        print("| Kubernetes | objects per second | on etcd | ratio |\n|---|---:|---:|---:|")
+        for name, operation in api_server.OPERATIONS.items():
+            rates: dict[int, list[float]] = {ours: [], theirs: []}
+            for turn in range(ROUNDS):
+                for port in sorted(rates, reverse=turn % 2 == 1):
+                    begun = time.monotonic()
+                    rates[port].append(operation(port, turn) / (time.monotonic() - begun))
+            first, second = map(statistics.median, rates.values())
+            print(f"| {name} | {first:,.1f} | {second:,.1f} | {first / second:.2f} |")
+        print()
+    yield from ()
+
+
 def commands() -> Iterator[Row]:
     """etcd has nothing to compare these with, so they get a table of their own."""
     with ExitStack() as stack:
@@ -142,7 +166,7 @@ def commands() -> Iterator[Row]:
 
 
 def main() -> None:
-    parts = {it.__name__: it for it in (leader, remote, neighbours, spread, commands)}
+    parts = {it.__name__: it for it in (leader, remote, neighbours, spread, kubernetes, commands)}
     if not parts.keys() >= set(sys.argv[1:]):
         sys.exit(f"usage: wide [{' | '.join(parts)}]...")
     servers.exit_on_sigterm()
@@ -152,6 +176,8 @@ def main() -> None:
         for row in parts[name]():
             print(row, file=sys.stderr, flush=True)
             rows.append(row)
+    if not rows:
+        return
     rows.sort(key=Row.margin)
     print("| operation | per second | etcd | ratio | µs of CPU time | etcd | ratio |\n|---|" + 6 * "---:|")
     print(*rows, sep="\n")
