@@ -10,9 +10,9 @@ use roadstead_base::state_machine::{
     KEY_BYTES_MAX, StateMachineError, StateRead, StateWrite, VALUE_BYTES_MAX, VisitState,
 };
 use roadstead_env::engine::{EngineError, Read, Space};
-use roadstead_store::prefix::Prefix;
+use roadstead_store::{overlay::merge, prefix::Prefix};
 use std::{
-    iter::Peekable,
+    cmp::Ordering,
     ops::{ControlFlow, Range},
 };
 
@@ -174,47 +174,14 @@ impl StateRead for Transaction<'_> {
         let Some((start, end)) = self.view.keys.bounds(&range) else { return Ok(()) };
         let prefix_bytes = self.view.keys.prefix().len();
         let mut outcome = Ok(());
-        let mut stopped = false;
-        let mut over = self.overlay.range(&start, &end).peekable();
-        let mut emit = |key: &[u8], value: Bytes| {
-            visit_relative(prefix_bytes, key, value, visit, &mut outcome)
-        };
-        self.view.read.scan(Space::State, &start..&end, &mut |key, value| {
-            let flow = emit_merged(&mut over, key, value, &mut emit);
-            stopped = flow.is_break();
-            flow
+        let changes = self.overlay.range(&start, &end).map(|(key, value)| (&key[..], value));
+        let mut visit =
+            |key: &[u8], value| visit_relative(prefix_bytes, key, value, visit, &mut outcome);
+        merge(changes, Ordering::Greater, &mut visit, |it| {
+            self.view.read.scan(Space::State, &start..&end, it)
         })?;
-        if !stopped {
-            // What the overlay has behind the engine's last key.
-            for (key, value) in over {
-                if let Some(value) = value
-                    && emit(key, value.clone()).is_break()
-                {
-                    break;
-                }
-            }
-        }
         outcome
     }
-}
-
-/// Visits the overlay's items before the engine's next one, then that one unless the overlay covers
-/// it.
-fn emit_merged<'a>(
-    over: &mut Peekable<impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>>,
-    key: &[u8],
-    value: Bytes,
-    emit: &mut dyn FnMut(&[u8], Bytes) -> ControlFlow<()>,
-) -> ControlFlow<()> {
-    while let Some((over_key, over_value)) = over.next_if(|(over_key, _)| over_key[..] <= *key) {
-        if let Some(over_value) = over_value {
-            emit(over_key, over_value.clone())?;
-        }
-        if over_key[..] == *key {
-            return ControlFlow::Continue(());
-        }
-    }
-    emit(key, value)
 }
 
 impl StateWrite for Transaction<'_> {

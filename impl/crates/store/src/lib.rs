@@ -35,7 +35,7 @@ mod meta;
 mod migrate;
 pub mod offline;
 pub mod open;
-mod overlay;
+pub mod overlay;
 pub mod pool;
 pub mod prefix;
 mod progress;

@@ -12,45 +12,53 @@ use std::{
     sync::Arc,
 };
 
-type Key = (Space, Bytes);
+/// `None` is a deletion.
+pub(crate) type Changes = BTreeMap<(Space, Bytes), Option<Bytes>>;
 
-/// `base` as it would be after `changes`.
+/// `base` as it would be after `changes`. Nobody else may write to a base that is an engine.
 #[derive(Debug)]
-pub(crate) struct Covered<R: ?Sized> {
+pub(crate) struct Overlay<R: ?Sized> {
     pub(crate) base: Arc<R>,
-    /// `None` is a deletion.
-    pub(crate) changes: Arc<BTreeMap<Key, Option<Bytes>>>,
+    pub(crate) changes: Mutex<Arc<Changes>>,
 }
 
-impl<R: ?Sized> Clone for Covered<R> {
-    fn clone(&self) -> Self {
-        Self { base: Arc::clone(&self.base), changes: Arc::clone(&self.changes) }
+impl<R: ?Sized> Overlay<R> {
+    pub(crate) fn new(base: Arc<R>) -> Self {
+        Self { base, changes: Mutex::default() }
+    }
+
+    /// It shares the changes, until one of the two gets another.
+    pub(crate) fn share(&self) -> Self {
+        Self { base: Arc::clone(&self.base), changes: Mutex::new(Arc::clone(&self.changes.lock())) }
     }
 }
 
-/// Nobody else may write to its base.
-#[derive(Debug)]
-pub(crate) struct Overlay(Mutex<Covered<dyn Engine>>);
-
-impl Overlay {
-    pub(crate) fn new(base: Arc<dyn Engine>) -> Self {
-        Self(Mutex::new(Covered { base, changes: Arc::default() }))
+/// A change as an item of [`Changes`].
+pub(crate) fn split(change: Change) -> ((Space, Bytes), Option<Bytes>) {
+    match change {
+        Change::Put(space, key, value) => ((space, key), Some(value)),
+        Change::Delete(space, key) => ((space, key), None),
     }
 }
 
-fn bounds(space: Space, range: &Range<&[u8]>) -> Range<Key> {
+fn within<'a>(
+    changes: &'a Changes,
+    space: Space,
+    range: &Range<&[u8]>,
+) -> impl DoubleEndedIterator<Item = (&'a [u8], &'a Option<Bytes>)> + use<'a> {
     let key = |it| (space, Bytes::copy_from_slice(it));
-    key(range.start)..key(range.end.max(range.start))
+    let changes = changes.range(key(range.start)..key(range.end.max(range.start)));
+    changes.map(|((_, key), value)| (&key[..], value))
 }
 
 /// Merges changes into a scan. In both, each key compares to the previous one as `later`.
-fn merge<'a>(
-    changes: impl Iterator<Item = (&'a Key, &'a Option<Bytes>)>,
+pub fn merge<'a>(
+    changes: impl Iterator<Item = (&'a [u8], &'a Option<Bytes>)>,
     later: Ordering,
     visit: Visit<'_>,
     scan: impl FnOnce(Visit<'_>) -> Result<(), EngineError>,
 ) -> Result<(), EngineError> {
-    let mut changes = changes.map(|((_, key), value)| (&key[..], value.clone())).peekable();
+    let mut changes = changes.map(|(key, value)| (key, value.clone())).peekable();
     let mut emit = |key: &[u8], value: Option<Bytes>| {
         value.map_or(ControlFlow::Continue(()), |value| visit(key, value))
     };
@@ -73,14 +81,15 @@ fn merge<'a>(
     Ok(())
 }
 
-impl<R: Read + ?Sized> Read for Covered<R> {
+impl<R: Read + ?Sized> Read for Overlay<R> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let changed = self.changes.get(&(space, Bytes::copy_from_slice(key))).cloned();
+        let changed = self.changes.lock().get(&(space, Bytes::copy_from_slice(key))).cloned();
         changed.map_or_else(|| self.base.get(space, key), Ok)
     }
 
     fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
-        let changes = self.changes.range(bounds(space, &range));
+        let all = Arc::clone(&self.changes.lock());
+        let changes = within(&all, space, &range);
         merge(changes, Ordering::Greater, visit, |it| self.base.scan(space, range, it))
     }
 
@@ -90,43 +99,20 @@ impl<R: Read + ?Sized> Read for Covered<R> {
         range: Range<&[u8]>,
         visit: Visit<'_>,
     ) -> Result<(), EngineError> {
-        let changes = self.changes.range(bounds(space, &range)).rev();
+        let all = Arc::clone(&self.changes.lock());
+        let changes = within(&all, space, &range).rev();
         merge(changes, Ordering::Less, visit, |it| self.base.scan_back(space, range, it))
     }
 
     fn detach(&self, space: Space, range: Range<&[u8]>) -> Option<Cursor> {
-        let is_unchanged = self.changes.range(bounds(space, &range)).next().is_none();
+        let is_unchanged = within(&self.changes.lock(), space, &range).next().is_none();
         is_unchanged.then(|| self.base.detach(space, range))?
     }
 }
 
-impl Read for Overlay {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.snapshot().get(space, key)
-    }
-
-    fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
-        self.snapshot().scan(space, range, visit)
-    }
-
-    fn scan_back(
-        &self,
-        space: Space,
-        range: Range<&[u8]>,
-        visit: Visit<'_>,
-    ) -> Result<(), EngineError> {
-        self.snapshot().scan_back(space, range, visit)
-    }
-}
-
-impl Engine for Overlay {
+impl Engine for Overlay<dyn Engine> {
     fn commit(&self, batch: Batch, _: Durability) -> Result<(), EngineError> {
-        Arc::make_mut(&mut self.0.lock().changes).extend(batch.changes.into_iter().map(
-            |it| match it {
-                Change::Put(space, key, value) => ((space, key), Some(value)),
-                Change::Delete(space, key) => ((space, key), None),
-            },
-        ));
+        Arc::make_mut(&mut self.changes.lock()).extend(batch.changes.into_iter().map(split));
         Ok(())
     }
 
@@ -135,7 +121,7 @@ impl Engine for Overlay {
     }
 
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
-        Box::new(self.0.lock().clone())
+        Box::new(self.share())
     }
 }
 
@@ -187,7 +173,7 @@ mod tests {
             let [base, model] = [(); 2].map(|()| Arc::new(MemoryEngine::without_crashes()));
             base.commit(stored.clone(), Durability::Buffered).unwrap();
             model.commit(stored, Durability::Buffered).unwrap();
-            let overlay = Overlay::new(base.clone());
+            let overlay = Overlay::<dyn Engine>::new(base.clone());
             let before = overlay.snapshot();
             overlay.commit(changed.clone(), Durability::Synced).unwrap();
             assert_eq!([reads(&*base), reads(&*before)], [reads(&*model), reads(&*model)]);

@@ -1,4 +1,4 @@
-//! When a state machine hears of the time and of a new leader, and how much time it is told.
+//! When a state machine learns of elapsed time and of a new leader.
 
 use crate::support::{FIRST_EPOCH, Node, group, noop, text};
 use bytes::Bytes;

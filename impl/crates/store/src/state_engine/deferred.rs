@@ -3,41 +3,29 @@
 //!
 //! They must be written before a memtable is sealed, or a crash would leave data without them.
 
-use crate::{overlay::Covered, prefix::Purpose};
+use crate::{overlay::Changes, prefix::Purpose};
 use bytes::Bytes;
-use roadstead_env::engine::Change;
-use std::{collections::btree_map::Entry, ops::Range, sync::Arc};
+use roadstead_env::engine::Space;
+use std::ops::Range;
 
 /// More are written early. This bounds their memory, and the copy that a snapshot may cause.
-pub(super) const BYTES_MAX: u64 = if cfg!(test) { 8 << 10 } else { 1 << 20 };
+pub(super) const BYTES_MAX: i64 = if cfg!(test) { 8 << 10 } else { 1 << 20 };
 /// What a record takes besides its key and value.
 const OVERHEAD: usize = 128;
-const PURPOSE: u8 = Purpose::StateApplied as u8;
+pub(super) const RECORD: u8 = Purpose::StateApplied as u8;
 
 pub(super) fn contains(key: &[u8]) -> bool {
-    key.first() == Some(&PURPOSE)
+    key.first() == Some(&RECORD)
 }
 
 pub(super) fn overlaps(range: &Range<&[u8]>) -> bool {
-    range.start < &[PURPOSE + 1][..] && range.end > &[PURPOSE][..]
+    range.start < &[RECORD + 1][..] && range.end > &[RECORD][..]
 }
 
-/// Adds the records to `view`, and their size to `bytes`. It copies them, because a slice would
-/// keep its whole buffer in memory.
-pub(super) fn add<R>(view: &mut Covered<R>, bytes: &mut u64, records: Vec<Change>) {
-    let size = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len) as u64;
-    for record in records {
-        let (space, key, value) = match record {
-            Change::Put(space, key, value) => (space, key, Some(Bytes::copy_from_slice(&value))),
-            Change::Delete(space, key) => (space, key, None),
-        };
-        *bytes += size(&value);
-        match Arc::make_mut(&mut view.changes).entry((space, Bytes::copy_from_slice(&key))) {
-            Entry::Occupied(mut old) => *bytes -= size(&old.insert(value)),
-            Entry::Vacant(new) => {
-                *bytes += (key.len() + OVERHEAD) as u64;
-                new.insert(value);
-            }
-        }
-    }
+/// Adds a record, and returns by how much the size of all has changed. It copies the record,
+/// because a slice would keep its whole buffer in memory.
+pub(super) fn add(all: &mut Changes, key: &[u8], value: Option<&[u8]>) -> i64 {
+    let size = |value: Option<&[u8]>| (key.len() + value.map_or(0, <[u8]>::len) + OVERHEAD) as i64;
+    let old = all.insert((Space::State, key.to_vec().into()), value.map(Bytes::copy_from_slice));
+    size(value) - old.map_or(0, |it| size(it.as_deref()))
 }

@@ -1,4 +1,4 @@
-use super::*;
+use super::{deferred::RECORD, *};
 use fjall::AbstractTree;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_base::memory::SEALED_MEMTABLES_MAX;
@@ -7,15 +7,10 @@ use std::{
     collections::BTreeMap,
     fs,
     ops::ControlFlow,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::SeqCst},
-    },
+    sync::atomic::{AtomicBool, Ordering::SeqCst},
     time::Instant,
 };
 use tempfile::{TempDir, tempdir};
-
-const RECORD: u8 = crate::prefix::Purpose::StateApplied as u8;
 
 pub(super) fn open(dir: &Path) -> StateEngine {
     StateEngine::open(dir, Databases::default()).unwrap()
@@ -124,7 +119,7 @@ fn views_equal_a_map_across_flushes_compactions_and_restarts() {
         }
         views.push((Box::new(engine), map.clone()));
         for (view, map) in views {
-            let view = Arc::<dyn Read + Send + Sync>::from(view);
+            let view = std::sync::Arc::<dyn Read + Send + Sync>::from(view);
             for (key, value) in &map {
                 assert_eq!(view.get(Space::State, key).unwrap(), *value);
             }
@@ -132,7 +127,7 @@ fn views_equal_a_map_across_flushes_compactions_and_restarts() {
                 let live = map.iter().filter_map(|(key, it)| Some((key.clone(), it.clone()?)));
                 let mut expected = Vec::from_iter(live.filter(|(key, _)| range.contains(key)));
                 assert_eq!(scan(&*view, &range.start..&range.end, false), expected);
-                let cursor = cursor(Arc::clone(&view), Space::State, &range.start..&range.end);
+                let cursor = cursor(view.clone(), Space::State, &range.start..&range.end);
                 assert!(cursor.map(|it| it.unwrap().1).eq(expected.iter().map(|it| &it.1)));
                 expected.reverse();
                 assert_eq!(scan(&*view, &range.start..&range.end, true), expected);
@@ -194,14 +189,11 @@ fn a_crash_keeps_data_and_records_of_the_same_batch() {
     let engine = open_small(dir.path());
     let after_crash = || {
         let image = killed(dir.path());
-        let engine = open(image.path());
-        [0, RECORD].map(|key| engine.get(Space::State, &[key]).unwrap().map(|it| it[0]))
+        [0, RECORD].map(|key| open(image.path()).get(Space::State, &[key]).unwrap().map(|it| it[0]))
     };
     for round in 0..8 {
-        commit(
-            &engine,
-            [(0, 12 << 10), (RECORD, 1)].map(|(key, size)| ([key], Some(vec![round; size].into()))),
-        );
+        let value = |size| Some(vec![round; size].into());
+        commit(&engine, [([0], value(12 << 10)), ([RECORD], value(1))]);
         until(|| engine.writer.files.state.sealed_memtable_count() == 0);
         let [data, record] = after_crash();
         assert!(data == record && (round < 3 || data.is_some()), "{round}: {data:?}, {record:?}");

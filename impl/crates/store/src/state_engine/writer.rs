@@ -6,14 +6,14 @@ use super::{
     garbage::Written,
     view::{Reader, View},
 };
-use crate::overlay::Covered;
+use crate::overlay::{Overlay, split};
 use bytes::Bytes;
 use fjall::{OwnedWriteBatch, PersistMode};
 use parking_lot::{Mutex, MutexGuard};
 use roadstead_base::memory::SEALED_MEMTABLES_MAX;
 use roadstead_env::{
     Instant,
-    engine::{Batch, Change, Read},
+    engine::{Batch, Read},
     random, worker,
 };
 use std::{
@@ -43,7 +43,7 @@ const POLL: Duration = Duration::from_millis(1);
 pub(super) struct Writer {
     /// The database after the last commit, with the [`deferred`] records. Readers take it without
     /// waiting for the next one.
-    latest: Mutex<Covered<View>>,
+    latest: Mutex<Overlay<View>>,
     pub(super) files: Files,
     /// Held during a commit.
     active: Mutex<Active>,
@@ -63,7 +63,7 @@ pub(super) struct Writer {
 struct Active {
     /// The size at which the memtable is sealed.
     seal_bytes: u64,
-    deferred_bytes: u64,
+    deferred_bytes: i64,
     written: Written,
     reader: Arc<Reader>,
     /// The earlier ones that may still be in use.
@@ -84,9 +84,8 @@ impl Writer {
             reader: Reader::new(&files),
             former_readers: Vec::new(),
         };
-        let base = View::new(&files, &active.reader);
         Self {
-            latest: Mutex::new(Covered { base, changes: Arc::default() }),
+            latest: Mutex::new(Overlay::new(View::new(&files, &active.reader))),
             files,
             active: Mutex::new(active),
             memtable_bytes_max,
@@ -104,31 +103,28 @@ impl Writer {
     }
 
     /// Has the deferred records, which the next commit copies if this still exists.
-    pub(super) fn snapshot(&self) -> Covered<View> {
-        self.latest.lock().clone()
+    pub(super) fn snapshot(&self) -> Overlay<View> {
+        self.latest.lock().share()
     }
 
     pub(super) fn view_of(&self, range: &Range<&[u8]>) -> Arc<dyn Read> {
         if deferred::overlaps(range) { Arc::new(self.snapshot()) } else { self.view() }
     }
 
-    pub(super) fn commit(&self, mut batch: Batch) -> fjall::Result<()> {
+    pub(super) fn commit(&self, batch: Batch) -> fjall::Result<()> {
         let mut active = self.active.lock();
         if self.active_bytes.load(SeqCst) > active.seal_bytes {
             self.await_compactions(NEW_TABLES_BEFORE_COMMIT)?;
             self.seal(&mut active)?;
         }
         let bytes = active.written.add(&batch);
-        let is_record = |(Change::Put(_, key, _) | Change::Delete(_, key)): &mut Change| {
-            deferred::contains(key)
-        };
-        let records = batch.changes.extract_if(.., is_record).collect();
-        let changes = batch.changes.into_iter().map(|change| match change {
-            Change::Put(_, key, value) => (key, Some(value)),
-            Change::Delete(_, key) => (key, None),
-        });
-        let mut latest = self.write(&active, changes)?;
-        deferred::add(&mut latest, &mut active.deferred_bytes, records);
+        let changes = batch.changes.into_iter().map(split).map(|((_, key), value)| (key, value));
+        let (records, data): (Vec<_>, _) = changes.partition(|it| deferred::contains(&it.0));
+        let mut latest = self.write(&active, data)?;
+        for (key, value) in records {
+            let all = Arc::make_mut(latest.changes.get_mut());
+            active.deferred_bytes += deferred::add(all, &key, value.as_deref());
+        }
         drop(latest);
         self.committed.fetch_add(bytes, SeqCst);
         if active.deferred_bytes > deferred::BYTES_MAX {
@@ -141,8 +137,8 @@ impl Writer {
     fn write(
         &self,
         active: &Active,
-        changes: impl ExactSizeIterator<Item = (Bytes, Option<Bytes>)>,
-    ) -> fjall::Result<MutexGuard<'_, Covered<View>>> {
+        changes: Vec<(Bytes, Option<Bytes>)>,
+    ) -> fjall::Result<MutexGuard<'_, Overlay<View>>> {
         let (Files { database, state, .. }, mut bytes) = (&self.files, 0);
         let mut write = OwnedWriteBatch::with_capacity(database.clone(), changes.len());
         for (key, value) in changes {
@@ -160,9 +156,9 @@ impl Writer {
     }
 
     fn write_deferred(&self, active: &mut Active) -> fjall::Result<()> {
-        let records = self.snapshot().changes;
+        let records = self.snapshot().changes.into_inner();
         let changes = records.iter().map(|((_, key), value)| (key.clone(), value.clone()));
-        self.write(active, changes)?.changes = Arc::default();
+        self.write(active, changes.collect())?.changes = Mutex::default();
         active.deferred_bytes = 0;
         Ok(())
     }
@@ -185,7 +181,7 @@ impl Writer {
 
     pub(super) fn sync(&self) -> fjall::Result<()> {
         // In this order, since the records may move to the memtable meanwhile.
-        let has_deferred = !self.latest.lock().changes.is_empty();
+        let has_deferred = !self.latest.lock().changes.get_mut().is_empty();
         if has_deferred || self.active_bytes.load(SeqCst) > 0 {
             // Without the lock, so that commits go on meanwhile.
             self.await_compactions(NEW_TABLES_BEFORE_SYNC)?;
@@ -199,7 +195,7 @@ impl Writer {
     /// Syncs, and deletes the memtables and files that were replaced before and have no reader.
     /// fjall does that when it seals a memtable, for what is older than the last commit.
     pub(super) fn release(&self) -> fjall::Result<()> {
-        drop(self.write(&self.active.lock(), [(RESERVED_KEY.into(), None)].into_iter())?);
+        drop(self.write(&self.active.lock(), vec![(RESERVED_KEY.into(), None)])?);
         self.sync()
     }
 
@@ -211,7 +207,7 @@ impl Writer {
             Arc::downgrade(&std::mem::replace(&mut active.reader, Reader::new(&self.files)));
         active.former_readers.retain(|it| it.strong_count() > 0);
         active.former_readers.push(former);
-        drop(self.write(&active, std::iter::empty())?);
+        drop(self.write(&active, Vec::new())?);
         let (readers, begun) = (active.former_readers.clone(), Instant::now());
         drop(active);
         let have_ended = || readers.iter().all(|it| it.strong_count() == 0);
