@@ -121,7 +121,7 @@ impl Engine for StateEngine {
     }
 
     fn flush_early(&self) {
-        // After a failure, the next commit fails too.
+        // After a failure, the next sync fails too.
         let _ = self.writer.flush_early();
     }
 

@@ -195,14 +195,14 @@ fn a_crash_keeps_data_and_records_of_the_same_batch() {
         let value = |size| Some(vec![round; size].into());
         commit(&engine, [([0], value(12 << 10)), ([RECORD], value(1))]);
         until(|| engine.writer.files.state.sealed_memtable_count() == 0);
-        let [data, record] = after_crash();
-        assert!(data == record && (round < 3 || data.is_some()), "{round}: {data:?}, {record:?}");
+        assert!(matches!(after_crash(), [data, record] if data == record), "round {round}");
     }
     engine.sync().unwrap();
     commit(&engine, [([RECORD], Some(vec![9].into()))]);
     assert_eq!(engine.writer.view().get(Space::State, &[RECORD]).unwrap().unwrap()[0], 7);
     engine.sync().unwrap();
-    assert_eq!(after_crash(), [Some(7), Some(9)]);
+    let journal = fs::metadata(directory(dir.path()).join("0.jnl")).unwrap();
+    assert_eq!((after_crash(), journal.len()), ([Some(7), Some(9)], 0));
 }
 
 #[test]

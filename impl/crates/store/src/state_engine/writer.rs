@@ -166,8 +166,8 @@ impl Writer {
     /// No batch spans two memtables, so the tables always hold a prefix of the batches.
     fn seal(&self, active: &mut Active) -> fjall::Result<()> {
         let state = &self.files.state;
-        self.wait_until(|| state.sealed_memtable_count() < SEALED_MEMTABLES_MAX)?;
         self.write_deferred(active)?;
+        self.wait_until(|| state.sealed_memtable_count() < SEALED_MEMTABLES_MAX)?;
         self.peak_bytes.fetch_max(self.bytes(), SeqCst);
         // Before the flush, which begins by syncing the journal.
         discard_journals(&self.files.dir)?;
