@@ -131,7 +131,7 @@ def spread() -> Iterator[Row]:
 
 def kubernetes() -> Iterator[Row]:
     """A table without CPU times, because ours would include the neighbours'."""
-    with both("kubernetes") as (cluster, etcd), chdir(cluster.directory), ExitStack() as stack:
+    with both("kubernetes") as (cluster, _), chdir(cluster.directory), ExitStack() as stack:
         cluster.create("wide", cluster.ports[0])
         ours, theirs = API_PORTS
         stack.enter_context(api_server.serving(ours, cluster.ports, cluster.directory / "wide"))
