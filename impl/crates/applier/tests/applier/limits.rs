@@ -90,7 +90,7 @@ fn diagnostics_name_their_subject() {
     harness.apply_noop().unwrap();
     assert_eq!(harness.applied(), id(1, 1));
     assert!(format!("{harness:?}").contains("applied"));
-    assert!(format!("{:?}", Applier::new(Arc::new(MemoryEngine::new()))).contains("groups: 0"));
+    assert!(format!("{:?}", Applier::new(Arc::new(MemoryEngine::new()))).contains("MemoryEngine"));
     let work =
         [Work::Install { epoch: StateEpoch(3) }, Work::StageAbort { transfer: transfer(10) }];
     assert_eq!(format!("{work:?}"), "[Install(epoch 3), StageAbort(a of node 1)]");
